@@ -5,7 +5,24 @@ import { useBackends } from '../../integration/failover/harness/cluster.ts'
 import { openReal } from '../../integration/failover/harness/real.ts'
 import { isClusterSkipped } from './presence.ts'
 
-const FILES = ['room-loss', 'waves', 'late-proof', 'throttling', 'resumption', 'blocked', 'control-plane', 'kubevirt-instances', 'kubevirt-control-lost', 'kubevirt-control-away', 'capacity', 'volumes', 'flapping', 'single-node', 'no-kubevirt', 'rollback']
+const FILES = [
+  'room-loss',
+  'waves',
+  'late-proof',
+  'throttling',
+  'resumption',
+  'blocked',
+  'control-plane',
+  'kubevirt-instances',
+  'kubevirt-control-lost',
+  'kubevirt-control-away',
+  'capacity',
+  'volumes',
+  'flapping',
+  'single-node',
+  'no-kubevirt',
+  'rollback',
+]
 
 /** Every file also runs on the embedded cluster. These depend most on the behaviour of real controllers, so CI repeats them here. */
 const ALWAYS = new Set(['room-loss', 'kubevirt-instances', 'kubevirt-control-lost'])

@@ -28,7 +28,6 @@ interface Blocked extends ObservedFailover {
   readonly releasedAt: number
 }
 
-
 const withoutImmunityFor = (client: KubeClient, pod: string): KubeClient => ({
   ...client,
   patchMerge: async (path, body, options) => {
@@ -141,92 +140,100 @@ async function taintsOf(cluster: Cluster): Promise<ReadonlyMap<string, readonly 
 
 const uidOf = (before: Blocked['before'], name: string): string => before.get(name)?.metadata.uid ?? ''
 
-
-
 describe('blocked workloads', () => {
   const test = sharedCluster('blocked', setup)
 
-test('blocked-immune-first: a pod that must wait is protected from eviction before any delete or out-of-service taint', ({ observed: { writes, nodes, pods } }) => {
-        const tolerated = writes.flatMap(({ verb, path, body }, index) =>
-          verb === 'patch' && /\/pods\/[^/]+$/.test(path) && 'tolerations' in ((body as { readonly spec?: object }).spec ?? {})
-            ? [{ path, index }]
-            : [],
-        )
-        const indexOf = (pod: RegExp): number => tolerated.find(({ path }) => pod.test(path))?.index ?? Infinity
-        const firstDelete = writes.findIndex(({ verb }) => verb === 'delete')
-        const outOfService = writes.findIndex(
-          ({ path, body }) => path.endsWith(nodes.outOfService) && JSON.stringify(body).includes('out-of'),
-        )
-        for (const pod of [/virt-launcher-stale-/, /\/blocked-0$/]) expect(indexOf(pod)).toBeLessThan(Math.min(firstDelete, outOfService))
-        expect(indexOf(/\/unproved-0$/)).toBeLessThan(firstDelete)
-        for (const { metadata, spec } of pods) {
-          if (!/^(?:virt-launcher-stale-.*|blocked-0|unproved-0)$/.test(metadata.name)) continue
-          const { tolerations } = spec as {
-            readonly tolerations: readonly { readonly key?: string; readonly tolerationSeconds?: number }[]
-          }
-          for (const key of ['node.kubernetes.io/unreachable', 'node.kubernetes.io/not-ready'])
-            expect(tolerations.filter((one) => one.key === key)).toEqual([{ key, operator: 'Exists', effect: 'NoExecute' }])
-        }
-      })
+  test('blocked-immune-first: a pod that must wait is protected from eviction before any delete or out-of-service taint', ({
+    observed: { writes, nodes, pods },
+  }) => {
+    const tolerated = writes.flatMap(({ verb, path, body }, index) =>
+      verb === 'patch' && /\/pods\/[^/]+$/.test(path) && 'tolerations' in ((body as { readonly spec?: object }).spec ?? {})
+        ? [{ path, index }]
+        : [],
+    )
+    const indexOf = (pod: RegExp): number => tolerated.find(({ path }) => pod.test(path))?.index ?? Infinity
+    const firstDelete = writes.findIndex(({ verb }) => verb === 'delete')
+    const outOfService = writes.findIndex(({ path, body }) => path.endsWith(nodes.outOfService) && JSON.stringify(body).includes('out-of'))
+    for (const pod of [/virt-launcher-stale-/, /\/blocked-0$/]) expect(indexOf(pod)).toBeLessThan(Math.min(firstDelete, outOfService))
+    expect(indexOf(/\/unproved-0$/)).toBeLessThan(firstDelete)
+    for (const { metadata, spec } of pods) {
+      if (!/^(?:virt-launcher-stale-.*|blocked-0|unproved-0)$/.test(metadata.name)) continue
+      const { tolerations } = spec as {
+        readonly tolerations: readonly { readonly key?: string; readonly tolerationSeconds?: number }[]
+      }
+      for (const key of ['node.kubernetes.io/unreachable', 'node.kubernetes.io/not-ready'])
+        expect(tolerations.filter((one) => one.key === key)).toEqual([{ key, operator: 'Exists', effect: 'NoExecute' }])
+    }
+  })
 
-test('blocked-outlasts-eviction: blocked and unproved workloads stay past the eviction time, and the Fence says why', ({ observed: { fence, before, pods, releasedAt }, cluster }) => {
-        for (const name of ['blocked', 'unproved']) {
-          expect(pods.filter(({ metadata }) => metadata.name === `${name}-0`).map(({ metadata }) => metadata.uid)).toEqual([
-            uidOf(before, name),
-          ])
-          expect(pods.find(({ metadata }) => metadata.name === `${name}-0`)?.metadata.deletionTimestamp).toBeUndefined()
-        }
-        const launchers = pods.filter(({ metadata }) => metadata.name.startsWith('virt-launcher-stale-'))
-        expect(launchers.map(({ metadata }) => metadata.deletionTimestamp)).toEqual([undefined])
-        const instances = cluster.log
-          .changes('virtualmachineinstances')
-          .filter(({ object, version }) => object.metadata.name === 'stale' && version <= releasedAt)
-        expect(new Set(instances.map(({ object }) => object.metadata.uid))).toEqual(new Set([uidOf(before, 'stale')]))
-        expect(instances.at(-1)?.object.status).toMatchObject({ phase: 'Running' })
-        const recorded = (uid: string) => fence.status?.workloads.find((one) => one.uid === uid)
-        for (const name of ['stale', 'blocked'])
-          expect(recorded(uidOf(before, name))).toMatchObject({ state: 'held', reason: 'Outdated on every survivor' })
-        expect(recorded(uidOf(before, 'unproved'))).toMatchObject({
-          state: 'waiting',
-          reason: expect.stringContaining('no watchdog') as string,
-        })
-        expect(fence.status?.phase).toMatch(/^(?:Waiting|NeedsOperator)$/)
-      })
+  test('blocked-outlasts-eviction: blocked and unproved workloads stay past the eviction time, and the Fence says why', ({
+    observed: { fence, before, pods, releasedAt },
+    cluster,
+  }) => {
+    for (const name of ['blocked', 'unproved']) {
+      expect(pods.filter(({ metadata }) => metadata.name === `${name}-0`).map(({ metadata }) => metadata.uid)).toEqual([
+        uidOf(before, name),
+      ])
+      expect(pods.find(({ metadata }) => metadata.name === `${name}-0`)?.metadata.deletionTimestamp).toBeUndefined()
+    }
+    const launchers = pods.filter(({ metadata }) => metadata.name.startsWith('virt-launcher-stale-'))
+    expect(launchers.map(({ metadata }) => metadata.deletionTimestamp)).toEqual([undefined])
+    const instances = cluster.log
+      .changes('virtualmachineinstances')
+      .filter(({ object, version }) => object.metadata.name === 'stale' && version <= releasedAt)
+    expect(new Set(instances.map(({ object }) => object.metadata.uid))).toEqual(new Set([uidOf(before, 'stale')]))
+    expect(instances.at(-1)?.object.status).toMatchObject({ phase: 'Running' })
+    const recorded = (uid: string) => fence.status?.workloads.find((one) => one.uid === uid)
+    for (const name of ['stale', 'blocked'])
+      expect(recorded(uidOf(before, name))).toMatchObject({ state: 'held', reason: 'Outdated on every survivor' })
+    expect(recorded(uidOf(before, 'unproved'))).toMatchObject({
+      state: 'waiting',
+      reason: expect.stringContaining('no watchdog') as string,
+    })
+    expect(fence.status?.phase).toMatch(/^(?:Waiting|NeedsOperator)$/)
+  })
 
-test('blocked-without-immunity-keeps-its-node-in-service: a blocked pod that cannot be protected keeps its node in service', ({ observed: { pods, before, unlucky, nodes } }) => {
-        expect(unlucky.reported.status?.nodes.find(({ name }) => name === nodes.outOfService)).toMatchObject({
-          outOfService: false,
-          waitingFor: expect.stringMatching(
-            /unlucky-0 is blocked and is not yet protected .*\(its tolerations cannot be changed: .*\): Outdated on every survivor$/,
-          ) as string,
-        })
-        const evicted = pods.filter(({ metadata }) => metadata.name === 'unlucky-0')
-        expect(evicted.map(({ metadata }) => metadata)).toMatchObject([
-          { uid: uidOf(before, 'unlucky'), deletionTimestamp: expect.stringMatching(/Z$/) as string },
-        ])
-        expect(unlucky.taints.get(nodes.outOfService)).not.toContain('node.kubernetes.io/out-of-service')
-      })
+  test('blocked-without-immunity-keeps-its-node-in-service: a blocked pod that cannot be protected keeps its node in service', ({
+    observed: { pods, before, unlucky, nodes },
+  }) => {
+    expect(unlucky.reported.status?.nodes.find(({ name }) => name === nodes.outOfService)).toMatchObject({
+      outOfService: false,
+      waitingFor: expect.stringMatching(
+        /unlucky-0 is blocked and is not yet protected .*\(its tolerations cannot be changed: .*\): Outdated on every survivor$/,
+      ) as string,
+    })
+    const evicted = pods.filter(({ metadata }) => metadata.name === 'unlucky-0')
+    expect(evicted.map(({ metadata }) => metadata)).toMatchObject([
+      { uid: uidOf(before, 'unlucky'), deletionTimestamp: expect.stringMatching(/Z$/) as string },
+    ])
+    expect(unlucky.taints.get(nodes.outOfService)).not.toContain('node.kubernetes.io/out-of-service')
+  })
 
-test('blocked-terminating-keeps-its-node-in-service: a terminating blocked pod or an unproved pod keeps only its own node in service', ({ observed: { taints, nodes, before, fence, last } }) => {
-        const out = 'node.kubernetes.io/out-of-service'
-        expect(taints.get(nodes.outOfService)).toContain(out)
-        expect(taints.get(nodes.inService)).not.toContain(out)
-        expect(fence.status?.nodes.find(({ name }) => name === nodes.inService)).toMatchObject({ outOfService: false })
-        expect(last.taints.get(nodes.inService)).not.toContain(out)
-        expect(last.fence.status?.nodes.find(({ name }) => name === nodes.inService)).toMatchObject({
-          outOfService: false,
-          waitingFor: expect.stringContaining('ending-0 is blocked and is already terminating') as string,
-        })
-        expect(last.ending.metadata).toMatchObject({
-          uid: uidOf(before, 'ending'),
-          deletionTimestamp: expect.stringMatching(/Z$/) as string,
-        })
-      })
+  test('blocked-terminating-keeps-its-node-in-service: a terminating blocked pod or an unproved pod keeps only its own node in service', ({
+    observed: { taints, nodes, before, fence, last },
+  }) => {
+    const out = 'node.kubernetes.io/out-of-service'
+    expect(taints.get(nodes.outOfService)).toContain(out)
+    expect(taints.get(nodes.inService)).not.toContain(out)
+    expect(fence.status?.nodes.find(({ name }) => name === nodes.inService)).toMatchObject({ outOfService: false })
+    expect(last.taints.get(nodes.inService)).not.toContain(out)
+    expect(last.fence.status?.nodes.find(({ name }) => name === nodes.inService)).toMatchObject({
+      outOfService: false,
+      waitingFor: expect.stringContaining('ending-0 is blocked and is already terminating') as string,
+    })
+    expect(last.ending.metadata).toMatchObject({
+      uid: uidOf(before, 'ending'),
+      deletionTimestamp: expect.stringMatching(/Z$/) as string,
+    })
+  })
 
-test('blocked-goes-on-when-fresh: blocked workloads restart once they have a proof and a replica', async ({ observed: { done, committed }, cluster }) => {
-        expect(await done).toMatchObject({ outcome: 'finished', blocked: [], failed: [] })
-        await cluster.vmiRuns('stale', SURVIVING_ROOM)
-        for (const name of ['blocked', 'unproved', 'ending']) await cluster.podsRun(name, SURVIVING_ROOM)
-        expect((await cluster.fence(committed.id)).status?.phase).toBe('Finished')
-      })
+  test('blocked-goes-on-when-fresh: blocked workloads restart once they have a proof and a replica', async ({
+    observed: { done, committed },
+    cluster,
+  }) => {
+    expect(await done).toMatchObject({ outcome: 'finished', blocked: [], failed: [] })
+    await cluster.vmiRuns('stale', SURVIVING_ROOM)
+    for (const name of ['blocked', 'unproved', 'ending']) await cluster.podsRun(name, SURVIVING_ROOM)
+    expect((await cluster.fence(committed.id)).status?.phase).toBe('Finished')
+  })
 })

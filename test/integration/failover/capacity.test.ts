@@ -101,57 +101,61 @@ async function setup(cluster: Cluster): Promise<Observed> {
 
 const outcomeOf = ({ verb, path }: Write): string => `${verb} ${path.replace(/\/fence-\d+/, '/ID')}`
 
-
-
 describe('a surviving room without enough capacity', () => {
   const test = sharedCluster('capacity', setup)
 
-test('capacity-counted-before: metrics show the moving, free and unplaced capacity before a loss', ({ observed: { counted } }) => {
-        expect(counted('moving_pods')).toBeGreaterThanOrEqual(4)
-        expect(counted('moving_cpu_cores')).toBeGreaterThanOrEqual(40)
-        expect(counted('free_cpu_cores')).toBeLessThanOrEqual(24)
-        expect(counted('moving_memory_bytes')).toBeGreaterThan(0)
-        expect(counted('free_memory_bytes')).toBeGreaterThan(0)
-        expect(counted('unplaced_pods')).toBe(3)
-      })
+  test('capacity-counted-before: metrics show the moving, free and unplaced capacity before a loss', ({ observed: { counted } }) => {
+    expect(counted('moving_pods')).toBeGreaterThanOrEqual(4)
+    expect(counted('moving_cpu_cores')).toBeGreaterThanOrEqual(40)
+    expect(counted('free_cpu_cores')).toBeLessThanOrEqual(24)
+    expect(counted('moving_memory_bytes')).toBeGreaterThan(0)
+    expect(counted('free_memory_bytes')).toBeGreaterThan(0)
+    expect(counted('unplaced_pods')).toBe(3)
+  })
 
-test('capacity-count-changes-nothing: the count works with the shipped rights, and writes nothing', ({ observed: { countWrites } }) => {
-        expect(countWrites).toEqual([])
-      })
+  test('capacity-count-changes-nothing: the count works with the shipped rights, and writes nothing', ({ observed: { countWrites } }) => {
+    expect(countWrites).toEqual([])
+  })
 
-test('unplaced-in-the-scheduler-s-words: the Fence lists only unschedulable workloads, with the message of the scheduler', ({ observed: { unplaced, countUnplaced }, cluster }) => {
-        const own = unplaced.filter(({ namespace }) => namespace === cluster.namespace)
-        expect(own.map(({ kind, name, owner }) => [kind, name.replace(/-[^-]+-[^-]+$/, ''), owner.split(' ')[0]])).toEqual([
-          ['VirtualMachine', 'bound', 'VirtualMachineInstance'],
-          ['Pod', 'large', 'ReplicaSet'],
-          ['Pod', 'large', 'ReplicaSet'],
-        ])
-        for (const { kind, reason } of own) {
-          expect(reason).toMatch(/nodes are available/)
-          if (kind === 'Pod') expect(reason).toMatch(/Insufficient cpu/)
-        }
-        expect(countUnplaced).toBe(3)
-      })
+  test('unplaced-in-the-scheduler-s-words: the Fence lists only unschedulable workloads, with the message of the scheduler', ({
+    observed: { unplaced, countUnplaced },
+    cluster,
+  }) => {
+    const own = unplaced.filter(({ namespace }) => namespace === cluster.namespace)
+    expect(own.map(({ kind, name, owner }) => [kind, name.replace(/-[^-]+-[^-]+$/, ''), owner.split(' ')[0]])).toEqual([
+      ['VirtualMachine', 'bound', 'VirtualMachineInstance'],
+      ['Pod', 'large', 'ReplicaSet'],
+      ['Pod', 'large', 'ReplicaSet'],
+    ])
+    for (const { kind, reason } of own) {
+      expect(reason).toMatch(/nodes are available/)
+      if (kind === 'Pod') expect(reason).toMatch(/Insufficient cpu/)
+    }
+    expect(countUnplaced).toBe(3)
+  })
 
-test('unplaced-is-reported: an unschedulable workload is reported as progress and as an Event', async ({ observed: { events }, cluster }) => {
-        expect(events).toContainEqual(expect.objectContaining({ kind: 'vm-unplaced', vm: `${cluster.namespace}/bound` }))
-        expect(events.filter((event) => event.kind === 'pod-unplaced')).toHaveLength(2)
-        const written = await cluster.until('three events are written', async () => {
-          const all = await cluster.api.list<AnyObject & { reason?: string; note?: string }>(
-            `/apis/events.k8s.io/v1/namespaces/${cluster.namespace}/events`,
-          )
-          const ours = all.filter(({ reason }) => reason === 'FenceUnplaced')
-          return ours.length >= 3 ? ours : undefined
-        })
-        for (const { note } of written) expect(note).toMatch(/nodes are available/)
-      })
+  test('unplaced-is-reported: an unschedulable workload is reported as progress and as an Event', async ({
+    observed: { events },
+    cluster,
+  }) => {
+    expect(events).toContainEqual(expect.objectContaining({ kind: 'vm-unplaced', vm: `${cluster.namespace}/bound` }))
+    expect(events.filter((event) => event.kind === 'pod-unplaced')).toHaveLength(2)
+    const written = await cluster.until('three events are written', async () => {
+      const all = await cluster.api.list<AnyObject & { reason?: string; note?: string }>(
+        `/apis/events.k8s.io/v1/namespaces/${cluster.namespace}/events`,
+      )
+      const ours = all.filter(({ reason }) => reason === 'FenceUnplaced')
+      return ours.length >= 3 ? ours : undefined
+    })
+    for (const { note } of written) expect(note).toMatch(/nodes are available/)
+  })
 
-test('dry-run-touches-nothing: a dry run records all workloads, and writes only the Fence', ({ observed: { dry, uidsBefore } }) => {
-        expect(dry.result.outcome).toBe('finished')
-        expect(new Set(dry.writes.map(outcomeOf))).toEqual(
-          new Set(['create /apis/roomfence.io/v1/fences', 'patch /apis/roomfence.io/v1/fences/ID/status']),
-        )
-        expect(dry.uids).toEqual(uidsBefore)
-        expect(dry.fence.status?.workloads.map(({ name }) => name)).toContain('bound')
-      })
+  test('dry-run-touches-nothing: a dry run records all workloads, and writes only the Fence', ({ observed: { dry, uidsBefore } }) => {
+    expect(dry.result.outcome).toBe('finished')
+    expect(new Set(dry.writes.map(outcomeOf))).toEqual(
+      new Set(['create /apis/roomfence.io/v1/fences', 'patch /apis/roomfence.io/v1/fences/ID/status']),
+    )
+    expect(dry.uids).toEqual(uidsBefore)
+    expect(dry.fence.status?.workloads.map(({ name }) => name)).toContain('bound')
+  })
 })

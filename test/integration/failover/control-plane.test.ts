@@ -105,7 +105,6 @@ async function runLater(cluster: Cluster): Promise<Pick<ExecutorsObserved, 'olde
   return { older, later, taints: await Promise.all(cluster.nodesOf().map(async (name) => fencedBy(cluster, name))) }
 }
 
-
 interface NodeObject {
   readonly spec: { readonly taints?: readonly { readonly key: string }[] }
   readonly status: { readonly conditions: readonly { readonly type: string; readonly status: string }[] }
@@ -169,7 +168,13 @@ async function runStaleUnfence(cluster: Cluster): Promise<StaleUnfence> {
 
 async function runOutage(cluster: Cluster): Promise<Omit<OutageObserved, 'stale'>> {
   const frozen = await runFrozen(cluster)
-  return { away: await runAway(cluster), dropped: await runDropped(cluster), slow: await runSlow(cluster), silent: await runSilent(cluster), frozen }
+  return {
+    away: await runAway(cluster),
+    dropped: await runDropped(cluster),
+    slow: await runSlow(cluster),
+    silent: await runSilent(cluster),
+    frozen,
+  }
 }
 
 /** Reads show the cluster as it was before a pod made room for another of its name on a living node; writes go through. */
@@ -264,7 +269,6 @@ async function runSilent(cluster: Cluster): Promise<OutageObserved['silent']> {
   const { result, events, writes } = await cluster.failedOver({ client, config: { apiCallMs: 1_000 } })
   return { events, writes, outcome: result.outcome, left: await countPods(cluster, 'silent'), hung }
 }
-
 
 interface RefusalsObserved {
   /** What was reported while these rights were missing. */
@@ -470,165 +474,192 @@ async function runWebhook(cluster: Cluster): Promise<RefusalsObserved['webhook']
   return { events: one.events, guarded, free, outcome, leftAfter: await countPods(cluster, 'guarded') }
 }
 
-
 async function setup(cluster: Cluster) {
-    // First, while the API server still says that the nodes are Ready.
-    const stale = await runStaleUnfence(cluster)
-    const executors = await runExecutors(cluster)
-    const outage = await runOutage(cluster)
-    return { ...executors, ...outage, stale, ...(await runRefusals(cluster)) }
+  // First, while the API server still says that the nodes are Ready.
+  const stale = await runStaleUnfence(cluster)
+  const executors = await runExecutors(cluster)
+  const outage = await runOutage(cluster)
+  return { ...executors, ...outage, stale, ...(await runRefusals(cluster)) }
 }
 
 describe('an API server that misbehaves', () => {
   const test = sharedCluster('control-plane', setup)
 
-test('brakes-dry-run: a dry run records its plan, and changes no node and no pod', ({ observed: { dry } }) => {
-      expect(dry.result.outcome).toBe('finished')
-      expect(dry.fence).toMatchObject({ spec: { dryRun: true }, status: { phase: 'Recorded' } })
-      expect(dry.fence.status?.message).toContain('dry run')
-      expect(dry.changed).toEqual([])
-      expect(dry.writes.every(({ path }) => path.startsWith('/apis/roomfence.io/'))).toBe(true)
-      const would = dry.events.filter((event) => event.kind === 'step-done')
-      expect(new Set(would.map(({ outcome }) => outcome))).toEqual(new Set(['dry-run']))
-      expect(would.filter(({ step }) => step === 'delete-pod')).toHaveLength(3)
-    })
+  test('brakes-dry-run: a dry run records its plan, and changes no node and no pod', ({ observed: { dry } }) => {
+    expect(dry.result.outcome).toBe('finished')
+    expect(dry.fence).toMatchObject({ spec: { dryRun: true }, status: { phase: 'Recorded' } })
+    expect(dry.fence.status?.message).toContain('dry run')
+    expect(dry.changed).toEqual([])
+    expect(dry.writes.every(({ path }) => path.startsWith('/apis/roomfence.io/'))).toBe(true)
+    const would = dry.events.filter((event) => event.kind === 'step-done')
+    expect(new Set(would.map(({ outcome }) => outcome))).toEqual(new Set(['dry-run']))
+    expect(would.filter(({ step }) => step === 'delete-pod')).toHaveLength(3)
+  })
 
-test('transaction-two-executors: two agents that execute one fence concurrently both finish, and delete no replacement', async ({ observed: { two }, cluster }) => {
-      for (const { result, events } of two.executors) {
-        expect(result).toMatchObject({ outcome: 'finished', failed: [], blocked: [] })
-        expect(events.filter(({ kind }) => kind === 'step-failed')).toEqual([])
-      }
-      expect(two.left).toBe(0)
-      expect(two.fence.status?.phase).toBe('Finished')
-      const pods = await cluster.podsRun('living', SURVIVING_ROOM, 2)
-      for (const { metadata } of pods) expect(cluster.log.historyOf(metadata.uid)[0]?.type).toBe('ADDED')
-      expect(
-        new Set(
-          cluster.log.changes('pods').flatMap(({ object }) => (object.metadata.labels?.['app'] === 'living' ? [object.metadata.uid] : [])),
-        ).size,
-      ).toBe(2)
-    })
+  test('transaction-two-executors: two agents that execute one fence concurrently both finish, and delete no replacement', async ({
+    observed: { two },
+    cluster,
+  }) => {
+    for (const { result, events } of two.executors) {
+      expect(result).toMatchObject({ outcome: 'finished', failed: [], blocked: [] })
+      expect(events.filter(({ kind }) => kind === 'step-failed')).toEqual([])
+    }
+    expect(two.left).toBe(0)
+    expect(two.fence.status?.phase).toBe('Finished')
+    const pods = await cluster.podsRun('living', SURVIVING_ROOM, 2)
+    for (const { metadata } of pods) expect(cluster.log.historyOf(metadata.uid)[0]?.type).toBe('ADDED')
+    expect(
+      new Set(
+        cluster.log.changes('pods').flatMap(({ object }) => (object.metadata.labels?.['app'] === 'living' ? [object.metadata.uid] : [])),
+      ).size,
+    ).toBe(2)
+  })
 
-test('transaction-superseded: a failover stops when it finds the taint of a later fence', ({ observed: { older, later, taints } }) => {
-      expect(older.result).toMatchObject({
-        outcome: 'superseded',
-        reason: expect.stringContaining(`epoch ${later.committed.epoch}`) as string,
-      })
-      expect(later.result).toMatchObject({ outcome: 'finished' })
-      expect(taints).toEqual(later.committed.nodes.map(() => String(later.committed.epoch)))
-      expect(older.writes.filter(({ verb }) => verb === 'delete')).toEqual([])
+  test('transaction-superseded: a failover stops when it finds the taint of a later fence', ({ observed: { older, later, taints } }) => {
+    expect(older.result).toMatchObject({
+      outcome: 'superseded',
+      reason: expect.stringContaining(`epoch ${later.committed.epoch}`) as string,
     })
+    expect(later.result).toMatchObject({ outcome: 'finished' })
+    expect(taints).toEqual(later.committed.nodes.map(() => String(later.committed.epoch)))
+    expect(older.writes.filter(({ verb }) => verb === 'delete')).toEqual([])
+  })
 
-test('transaction-overtaken-by-unfence: a node with a later un-fence is not changed, and the Fence says why', ({ observed: { overtaken }, cluster }) => {
-      const [first = ''] = cluster.nodesOf()
-      expect(overtaken.left).toEqual(['overtaken-00', 'overtaken-02'])
-      expect(overtaken.taint).not.toBe(String(overtaken.committed.epoch))
-      const statusOf = new Map(overtaken.fence.status?.nodes.map((node) => [node.name, node]))
-      expect(statusOf.get(first)).toMatchObject({
-        fenced: false,
-        waitingFor: expect.stringMatching(
-          /un-fenced in epoch 1000000, .* kubectl annotate node \S+ roomfence.io\/unfenced-epoch-$/,
-        ) as string,
-      })
-      expect(overtaken.result.outcome).toBe('finished')
-      expect(overtaken.leftAfter).toBe(0)
+  test('transaction-overtaken-by-unfence: a node with a later un-fence is not changed, and the Fence says why', ({
+    observed: { overtaken },
+    cluster,
+  }) => {
+    const [first = ''] = cluster.nodesOf()
+    expect(overtaken.left).toEqual(['overtaken-00', 'overtaken-02'])
+    expect(overtaken.taint).not.toBe(String(overtaken.committed.epoch))
+    const statusOf = new Map(overtaken.fence.status?.nodes.map((node) => [node.name, node]))
+    expect(statusOf.get(first)).toMatchObject({
+      fenced: false,
+      waitingFor: expect.stringMatching(
+        /un-fenced in epoch 1000000, .* kubectl annotate node \S+ roomfence.io\/unfenced-epoch-$/,
+      ) as string,
     })
+    expect(overtaken.result.outcome).toBe('finished')
+    expect(overtaken.leftAfter).toBe(0)
+  })
 
-test('control-plane-unreachable: an unreachable API server is retried with a growing back-off until it returns', async ({ observed: { away }, cluster }) => {
-      expect(away.reported.slice(0, 4).map((event) => (event.kind === 'api-unavailable' ? event.retryInMs : 0))).toEqual([
-        250, 500, 1_000, 2_000,
-      ])
-      expect(away).toMatchObject({ outcome: 'finished', left: 0 })
-      expect((await cluster.fence(away.again.committed.id)).status?.phase).toBe('Finished')
-    })
+  test('control-plane-unreachable: an unreachable API server is retried with a growing back-off until it returns', async ({
+    observed: { away },
+    cluster,
+  }) => {
+    expect(away.reported.slice(0, 4).map((event) => (event.kind === 'api-unavailable' ? event.retryInMs : 0))).toEqual([
+      250, 500, 1_000, 2_000,
+    ])
+    expect(away).toMatchObject({ outcome: 'finished', left: 0 })
+    expect((await cluster.fence(away.again.committed.id)).status?.phase).toBe('Finished')
+  })
 
-test('control-plane-dropped-in-the-middle: an outage during the deletes is reported, and the failover continues after it', ({ observed: { dropped } }) => {
-      expect(dropped).toMatchObject({ outcome: 'finished', left: 0 })
-      expect(dropped.events).toContainEqual(expect.objectContaining({ kind: 'step-failed', code: 'unavailable' }))
-    })
+  test('control-plane-dropped-in-the-middle: an outage during the deletes is reported, and the failover continues after it', ({
+    observed: { dropped },
+  }) => {
+    expect(dropped).toMatchObject({ outcome: 'finished', left: 0 })
+    expect(dropped.events).toContainEqual(expect.objectContaining({ kind: 'step-failed', code: 'unavailable' }))
+  })
 
-test('control-plane-slow: slow responses lower the concurrency, and the failover finishes', ({ observed: { slow } }) => {
-      expect(slow).toMatchObject({ outcome: 'finished', left: 0 })
-      const [first] = slow.deletes
-      const early = slow.deletes.filter(({ atMs }) => atMs < (first?.atMs ?? 0) + 900)
-      const late = slow.deletes.filter(({ atMs }) => atMs >= (first?.atMs ?? 0) + 900)
-      expect(late.length).toBeGreaterThan(0)
-      expect(Math.max(...late.map(({ together }) => together))).toBeLessThan(Math.max(...early.map(({ together }) => together)))
-    })
+  test('control-plane-slow: slow responses lower the concurrency, and the failover finishes', ({ observed: { slow } }) => {
+    expect(slow).toMatchObject({ outcome: 'finished', left: 0 })
+    const [first] = slow.deletes
+    const early = slow.deletes.filter(({ atMs }) => atMs < (first?.atMs ?? 0) + 900)
+    const late = slow.deletes.filter(({ atMs }) => atMs >= (first?.atMs ?? 0) + 900)
+    expect(late.length).toBeGreaterThan(0)
+    expect(Math.max(...late.map(({ together }) => together))).toBeLessThan(Math.max(...early.map(({ together }) => together)))
+  })
 
-test('control-plane-silent-calls: a call without a response times out and is retried, and the taints still come first', ({ observed: { silent }, cluster }) => {
-      expect(silent.hung).toEqual(['record', 'taint', 'delete'])
-      expect(silent).toMatchObject({ outcome: 'finished', left: 0 })
-      expect(silent.events).toContainEqual(
-        expect.objectContaining({ kind: 'api-unavailable', reason: expect.stringContaining('no answer within') as string }),
-      )
-      const failed = silent.events.filter((event) => event.kind === 'step-failed')
-      expect(failed.map(({ step, code }) => [step, code])).toEqual(
-        expect.arrayContaining([
-          ['taint', 'timeout'],
-          ['delete-pod', 'timeout'],
-        ]),
-      )
-      const firstDelete = silent.writes.findIndex(({ verb }) => verb === 'delete')
-      for (const node of cluster.nodesOf()) {
-        const tainted = silent.writes.findIndex(({ path, outcome }) => path === nodePath(node) && outcome === 'ok')
-        expect(tainted).toBeGreaterThan(-1)
-        expect(tainted).toBeLessThan(firstDelete)
-      }
-    })
+  test('control-plane-silent-calls: a call without a response times out and is retried, and the taints still come first', ({
+    observed: { silent },
+    cluster,
+  }) => {
+    expect(silent.hung).toEqual(['record', 'taint', 'delete'])
+    expect(silent).toMatchObject({ outcome: 'finished', left: 0 })
+    expect(silent.events).toContainEqual(
+      expect.objectContaining({ kind: 'api-unavailable', reason: expect.stringContaining('no answer within') as string }),
+    )
+    const failed = silent.events.filter((event) => event.kind === 'step-failed')
+    expect(failed.map(({ step, code }) => [step, code])).toEqual(
+      expect.arrayContaining([
+        ['taint', 'timeout'],
+        ['delete-pod', 'timeout'],
+      ]),
+    )
+    const firstDelete = silent.writes.findIndex(({ verb }) => verb === 'delete')
+    for (const node of cluster.nodesOf()) {
+      const tainted = silent.writes.findIndex(({ path, outcome }) => path === nodePath(node) && outcome === 'ok')
+      expect(tainted).toBeGreaterThan(-1)
+      expect(tainted).toBeLessThan(firstDelete)
+    }
+  })
 
-    // A single kube-apiserver on a single etcd never serves stale reads.
-if (!isReal()) test('control-plane-stale-reads: stale reads do not cause the deletion of a replacement pod', ({ observed: { frozen } }) => {
+  // A single kube-apiserver on a single etcd never serves stale reads.
+  if (!isReal())
+    test('control-plane-stale-reads: stale reads do not cause the deletion of a replacement pod', ({ observed: { frozen } }) => {
       expect(frozen).toMatchObject({ outcome: 'finished', left: 1 })
       expect(frozen?.found).toBe(frozen?.replacement)
     })
 
-test('control-plane-stale-ready: an un-fence is rejected if a node is Ready but does not renew its Lease', ({ observed: { stale }, cluster }) => {
-      expect(stale.ready).toEqual(cluster.nodesOf().map(() => 'True'))
-      expect(stale.result).toMatchObject({ outcome: 'rejected' })
-      const checks = stale.result.outcome === 'rejected' ? stale.result.checks : []
-      for (const node of cluster.nodesOf())
-        expect(checks).toContainEqual(
-          expect.objectContaining({ node, check: 'ready', reason: expect.stringContaining('has not renewed its Lease') as string }),
-        )
-    })
+  test('control-plane-stale-ready: an un-fence is rejected if a node is Ready but does not renew its Lease', ({
+    observed: { stale },
+    cluster,
+  }) => {
+    expect(stale.ready).toEqual(cluster.nodesOf().map(() => 'True'))
+    expect(stale.result).toMatchObject({ outcome: 'rejected' })
+    const checks = stale.result.outcome === 'rejected' ? stale.result.checks : []
+    for (const node of cluster.nodesOf())
+      expect(checks).toContainEqual(
+        expect.objectContaining({ node, check: 'ready', reason: expect.stringContaining('has not renewed its Lease') as string }),
+      )
+  })
 
-test('control-plane-forbidden-names-the-rule: each 403 is reported with the missing RBAC rule', ({ observed: { lacking } }) => {
-      for (const [name, { reported }] of Object.entries(variants))
-        for (const rule of reported) expect(isReported(lacking.get(name) ?? [], rule), `${name}: ${rule}`).toBe(true)
-    })
+  test('control-plane-forbidden-names-the-rule: each 403 is reported with the missing RBAC rule', ({ observed: { lacking } }) => {
+    for (const [name, { reported }] of Object.entries(variants))
+      for (const rule of reported) expect(isReported(lacking.get(name) ?? [], rule), `${name}: ${rule}`).toBe(true)
+  })
 
-test('control-plane-forbidden-stops-in-order: nothing is deleted without the right to taint, and the taints are set without the right to delete', ({ observed: { tainted, lacking } }) => {
-      expect(tainted.withoutTaints).toBe(0)
-      expect(lacking.get('clear')).toContainEqual(expect.objectContaining({ kind: 'node-tainted', taint: 'fenced' }))
-      expect(tainted.withoutPods).toBe(2)
-    })
+  test('control-plane-forbidden-stops-in-order: nothing is deleted without the right to taint, and the taints are set without the right to delete', ({
+    observed: { tainted, lacking },
+  }) => {
+    expect(tainted.withoutTaints).toBe(0)
+    expect(lacking.get('clear')).toContainEqual(expect.objectContaining({ kind: 'node-tainted', taint: 'fenced' }))
+    expect(tainted.withoutPods).toBe(2)
+  })
 
-test('control-plane-forbidden-immunity: without the right to patch pods, a node with a blocked pod stays in service', ({ observed: { unchanged }, cluster }) => {
-      const [keeping = '', other = ''] = cluster.nodesOf()
-      expect(unchanged.find(({ name }) => name === other)).toMatchObject({ outOfService: true })
-      expect(unchanged.find(({ name }) => name === keeping)).toMatchObject({
-        outOfService: false,
-        waitingFor: expect.stringMatching(
-          /refused-blocked-00 is blocked and is not yet protected .* lacks a rule: .* resources: \["pods"\], verbs: \[patch\]/,
-        ) as string,
-      })
+  test('control-plane-forbidden-immunity: without the right to patch pods, a node with a blocked pod stays in service', ({
+    observed: { unchanged },
+    cluster,
+  }) => {
+    const [keeping = '', other = ''] = cluster.nodesOf()
+    expect(unchanged.find(({ name }) => name === other)).toMatchObject({ outOfService: true })
+    expect(unchanged.find(({ name }) => name === keeping)).toMatchObject({
+      outOfService: false,
+      waitingFor: expect.stringMatching(
+        /refused-blocked-00 is blocked and is not yet protected .* lacks a rule: .* resources: \["pods"\], verbs: \[patch\]/,
+      ) as string,
     })
+  })
 
-test('control-plane-forbidden-leases-and-events: a failover finishes without rights for Leases and Events, and reports each once', ({ observed: { withoutLeases, lacking } }) => {
-      expect(withoutLeases).toMatchObject({ outcome: 'finished', left: 0 })
-      const reported = withoutLeases.events.filter((event) => event.kind === 'not-seen')
-      expect(reported).toHaveLength(1)
-      expect(reported[0]).toMatchObject({ reason: expect.stringContaining('["leases"], verbs: [list, watch]') as string })
-      expect(withoutLeases.events.some(({ kind }) => kind === 'event-dropped')).toBe(true)
-      const paths = (lacking.get('look') ?? []).flatMap((event) => (event.kind === 'not-seen' ? [event.path] : []))
-      expect(paths.toSorted()).toEqual([...new Set(paths)].toSorted())
-    })
+  test('control-plane-forbidden-leases-and-events: a failover finishes without rights for Leases and Events, and reports each once', ({
+    observed: { withoutLeases, lacking },
+  }) => {
+    expect(withoutLeases).toMatchObject({ outcome: 'finished', left: 0 })
+    const reported = withoutLeases.events.filter((event) => event.kind === 'not-seen')
+    expect(reported).toHaveLength(1)
+    expect(reported[0]).toMatchObject({ reason: expect.stringContaining('["leases"], verbs: [list, watch]') as string })
+    expect(withoutLeases.events.some(({ kind }) => kind === 'event-dropped')).toBe(true)
+    const paths = (lacking.get('look') ?? []).flatMap((event) => (event.kind === 'not-seen' ? [event.path] : []))
+    expect(paths.toSorted()).toEqual([...new Set(paths)].toSorted())
+  })
 
-test('control-plane-webhook-silent: deletes that a silent webhook blocks delay no others, and are retried', ({ observed: { webhook }, cluster }) => {
-      expect(webhook).toMatchObject({ guarded: 10, free: 0, outcome: 'finished', leftAfter: 0 })
-      const failed = webhook.events.filter((event) => event.kind === 'step-failed')
-      expect(failed.length).toBeGreaterThan(0)
-      if (cluster.backend.name === 'real') expect(failed[0]?.reason).toContain('failed calling webhook')
-    })
+  test('control-plane-webhook-silent: deletes that a silent webhook blocks delay no others, and are retried', ({
+    observed: { webhook },
+    cluster,
+  }) => {
+    expect(webhook).toMatchObject({ guarded: 10, free: 0, outcome: 'finished', leftAfter: 0 })
+    const failed = webhook.events.filter((event) => event.kind === 'step-failed')
+    expect(failed.length).toBeGreaterThan(0)
+    if (cluster.backend.name === 'real') expect(failed[0]?.reason).toContain('failed calling webhook')
+  })
 })

@@ -27,7 +27,8 @@ function siteWith(cluster: Cluster, refusedPath: string) {
   const ownerUids = new Map<string, string>()
   const addPod = (name: string, owner: string, kind = 'ReplicaSet', spec: object = {}): void => {
     // The stand-in collects a pod whose owner does not exist.
-    const uid = ownerUids.get(owner) ?? cluster.standIns.store.create('configmaps', { metadata: { name: owner, namespace: 'vms' } }).metadata.uid
+    const uid =
+      ownerUids.get(owner) ?? cluster.standIns.store.create('configmaps', { metadata: { name: owner, namespace: 'vms' } }).metadata.uid
     ownerUids.set(owner, uid)
     const metadata = { name, namespace: 'vms', ownerReferences: [{ apiVersion: 'v1', kind, name: owner, uid, controller: true }] }
     cluster.standIns.store.create('pods', { metadata, spec: { nodeName: 'b2', containers: [{ name: 'main', image: 'x' }], ...spec } })

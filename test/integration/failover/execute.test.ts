@@ -62,7 +62,7 @@ const clear = (pod: ReturnType<typeof podView>): Step => ({
 })
 
 describe('the executor', () => {
-  test('asks a KubeVirt that does not answer three times a round, and keeps nothing else waiting or slow for it', async () => {
+  test('stops calling an unresponsive KubeVirt after three failures, and does not slow other steps', async () => {
     const start = (name: string): Step => ({
       kind: 'vm',
       key: `start ${name}`,
@@ -93,7 +93,7 @@ describe('the executor', () => {
     expect(concurrency.now()).toBeGreaterThanOrEqual(before)
   })
 
-  test('clears in turns of a few seconds: the rest waits for the next plan, the next steps of VMs do not wait for the rest', async () => {
+  test('deletes in turns of a few seconds, so that VM steps are not delayed', async () => {
     let nowMs = 0
     // every look at the clock takes 200 ms, and a call two looks at least
     const slow = new Executor({
@@ -124,7 +124,7 @@ describe('the executor', () => {
     expect(rounds).toBeGreaterThan(2)
   })
 
-  test('clears for longer in a turn where it takes long to get from one turn to the next', async () => {
+  test('lengthens a turn if the work between turns is slow', async () => {
     let nowMs = 0
     const slow = new Executor({
       ...options(),
@@ -143,7 +143,7 @@ describe('the executor', () => {
     expect(done.length - inFirst).toBeGreaterThan(2 * inFirst)
   })
 
-  test('goes on clearing while the next plan is made, but nothing that needs a step which failed', async () => {
+  test('keeps deleting while the next plan is made, except after a failed dependency', async () => {
     let nowMs = 0
     // A turn is over after a few looks at the clock.
     let lookMs = 500
@@ -167,13 +167,13 @@ describe('the executor', () => {
     await one.end()
   })
 
-  test('has eight calls under way at least where the API server is merely slow', () => {
+  test('keeps at least eight concurrent calls if the API server is only slow', () => {
     const slowMs = 1_500
     for (let call = 0; call < 20; call += 1) concurrency.adapt(undefined, slowMs)
     expect(concurrency.now()).toBe(8)
   })
 
-  test('goes not one step beyond a barrier that is not wholly done', async () => {
+  test('does not pass an incomplete barrier', async () => {
     const pod = podOn('web')
     bed.server.faults.set({ answer: { status: 500 }, appliesTo: ({ method, path }) => method === 'PATCH' && path.endsWith('/nodes/b2') })
     const stages = [
@@ -188,7 +188,7 @@ describe('the executor', () => {
     expect(bed.store.get('pods', 'default', 'web')).toBeUndefined()
   })
 
-  test('does nothing more when a node was un-fenced since: its taint is not there, whatever is planned behind it', async () => {
+  test('stops at the taint of a node that was un-fenced since', async () => {
     const pod = podOn('web')
     const node = structuredClone(bed.store.get('nodes', undefined, 'b1'))
     if (node === undefined) throw new Error('no node')
@@ -216,7 +216,7 @@ describe('the executor', () => {
     expect(bed.store.get('pods', 'default', 'db-0')?.metadata.deletionTimestamp).toBeUndefined()
   })
 
-  test('takes a pod that is gone for cleared, and does not do again what it just did', async () => {
+  test('counts a missing pod as deleted, and does not repeat a recent step', async () => {
     const pod = podOn('web')
     const one = executor()
     const stages = [{ name: 'pods', isBarrier: false, steps: [clear(pod)] }]
@@ -227,7 +227,7 @@ describe('the executor', () => {
     expect(outcomes).toEqual(['done', 'gone'])
   })
 
-  test('makes a pod immune as soon as its newer version is seen, when somebody wrote it in between: its node waits for that', async () => {
+  test('retries the tolerations of a pod as soon as it sees the newer version', async () => {
     const seen = podOn('held')
     const tolerations = [{ operator: 'Exists' }]
     const stages = (pod: typeof seen) => [
@@ -261,7 +261,7 @@ describe('the executor', () => {
     expect(outcomes).toEqual(['done', 'replaced'])
   })
 
-  test('skips a step whose own condition failed, and goes on with the others', async () => {
+  test('skips a step whose dependency failed, and continues with the others', async () => {
     const blocked = podOn('held')
     const free = podOn('free')
     bed.server.faults.set({ answer: { status: 500 }, appliesTo: ({ method, path }) => method === 'PATCH' && path.endsWith('/nodes/b1') })
@@ -287,7 +287,7 @@ describe('the executor', () => {
     expect(taints.map(({ key }) => key)).toEqual(expect.arrayContaining(['other-1', 'other-2', 'other-3', 'roomfence.io/fenced']))
   })
 
-  test('has fewer calls under way after a 429, and waits as long as the answer asks for', async () => {
+  test('lowers its concurrency after a 429, and honours Retry-After', async () => {
     const pods = Array.from({ length: 6 }, (_, index) => podOn(`p${index}`))
     bed.server.faults.set({ answer: { status: 429, retryAfterSeconds: 2 }, appliesTo: ({ method }) => method === 'DELETE' })
     const one = executor()
@@ -297,7 +297,7 @@ describe('the executor', () => {
     expect(concurrency.now()).toBeLessThan(before)
   })
 
-  test('goes on with the others when several in a row get no answer while the API server is there, and tries those last the next time', async () => {
+  test('continues after several timeouts if the API server is up, and retries those steps last', async () => {
     const stuck = Array.from({ length: 12 }, (_, index) => podOn(`stuck-${index}`))
     const free = podOn('free')
     const tried: string[] = []
@@ -319,7 +319,7 @@ describe('the executor', () => {
     expect(tried[0]).toMatch(/late$/)
   })
 
-  test('gives pods of later stages their turn though those of an earlier one fail so slowly that every round is cut', async () => {
+  test('reaches later stages although slow failures cut every round short', async () => {
     let lateMs = 0
     bed.server.faults.set({
       answer: { status: 500 },
@@ -344,7 +344,7 @@ describe('the executor', () => {
     expect(rounds).toBeGreaterThan(1)
   })
 
-  test('puts a taint that failed before what needs it, all the same', async () => {
+  test('still retries a failed taint before the steps that depend on it', async () => {
     const pod = podOn('web')
     let refusals = 0
     const calls: string[] = []

@@ -12,7 +12,10 @@ const doubled = ({ events }: ObservedFailover) => events.filter(({ kind }) => ki
 describe('the executor of a fence', () => {
   test('names a missing rule for reading, and continues once only optional ones are missing', async ({ cluster }) => {
     const without = async (...missing: readonly string[]) =>
-      cluster.clientWith('few-rights', rbacRules.filter(({ resources }) => !resources.some((one) => missing.includes(one))))
+      cluster.clientWith(
+        'few-rights',
+        rbacRules.filter(({ resources }) => !resources.some((one) => missing.includes(one))),
+      )
     await runVms(cluster, 'always')
     await cluster.powerOff()
     const { events, writes, done } = cluster.failover({ client: await without('leases', 'pods') })
@@ -61,7 +64,9 @@ describe('the executor of a fence', () => {
     const spec = store.get('customresourcedefinitions', undefined, name)?.['spec']
     store.remove('customresourcedefinitions', undefined, name)
     const { events, writes, done } = cluster.failover()
-    await cluster.until('the CRD is reported', () => events.some((event) => event.kind === 'api-unavailable' && event.reason.includes('deploy/crds')))
+    await cluster.until('the CRD is reported', () =>
+      events.some((event) => event.kind === 'api-unavailable' && event.reason.includes('deploy/crds')),
+    )
     expect(writes.filter(({ path }) => !path.includes('/fences'))).toEqual([])
     store.create('customresourcedefinitions', { metadata: { name }, spec })
     expect((await done).running).toEqual(['vms/always'])

@@ -96,7 +96,12 @@ async function setup(cluster: Cluster): Promise<Observed> {
   const flappingStatus = await statusOf(again)
   // The first node has to wait for hours, the other for no time: so one scenario sees both.
   const hours = { flapWindowMs: 3_600_000, unfenceBackoffMs: 3_600_000, unfenceBackoffMaxMs: 3_600_000 }
-  const tooEarly = await cluster.unfence(again.committed, { nodes: [nodeId(first)], backoff: hours, freshnessMs: 100, chooseEpoch: counted })
+  const tooEarly = await cluster.unfence(again.committed, {
+    nodes: [nodeId(first)],
+    backoff: hours,
+    freshnessMs: 100,
+    chooseEpoch: counted,
+  })
   const earlyAnswer = await answerOn(first)
   const rejectionEvents = await eventsOf('UnfenceRejected')
   const inTime = await cluster.unfence(again.committed, { nodes: [nodeId(second)], backoff: { ...hours, unfenceBackoffMs: 1 } })
@@ -127,63 +132,77 @@ async function setup(cluster: Cluster): Promise<Observed> {
 const checksOf = (result: UnfenceResult): readonly string[] =>
   result.outcome === 'rejected' ? result.checks.map(({ node, check }) => `${node} ${check}`) : [result.outcome]
 
-
-
 describe('a room that returns and is lost again', () => {
   const test = sharedCluster('unfence', setup)
 
-test('unfence-rejected-while-off: an un-fence is rejected while the room is off, with a next step on each node', ({ observed: { whileOff, answer, rejectionEvents }, cluster }) => {
-        for (const name of cluster.nodesOf())
-          expect(checksOf(whileOff)).toEqual(expect.arrayContaining(['ready', 'killed', 'storage'].map((check) => `${name} ${check}`)))
-        expect(answer).toMatch(/rejected \(killed\): .*start its agent/)
-        expect(rejectionEvents.some((note) => note.includes('rejected (killed)'))).toBe(true)
-      })
+  test('unfence-rejected-while-off: an un-fence is rejected while the room is off, with a next step on each node', ({
+    observed: { whileOff, answer, rejectionEvents },
+    cluster,
+  }) => {
+    for (const name of cluster.nodesOf())
+      expect(checksOf(whileOff)).toEqual(expect.arrayContaining(['ready', 'killed', 'storage'].map((check) => `${name} ${check}`)))
+    expect(answer).toMatch(/rejected \(killed\): .*start its agent/)
+    expect(rejectionEvents.some((note) => note.includes('rejected (killed)'))).toBe(true)
+  })
 
-test('unfence-needs-the-kill: even a forced un-fence is rejected until the agents state that they have killed', ({ observed: { withoutKill, askedForAnEpoch }, cluster }) => {
-        expect(checksOf(withoutKill)).toEqual(cluster.nodesOf().map((name) => `${name} killed`))
-        expect(askedForAnEpoch).toBe(0)
-      })
+  test('unfence-needs-the-kill: even a forced un-fence is rejected until the agents state that they have killed', ({
+    observed: { withoutKill, askedForAnEpoch },
+    cluster,
+  }) => {
+    expect(checksOf(withoutKill)).toEqual(cluster.nodesOf().map((name) => `${name} killed`))
+    expect(askedForAnEpoch).toBe(0)
+  })
 
-test('unfence-of-a-room: an un-fence removes only our taints, and records its author and epoch', ({ observed: { firstBack, nodesBack, firstStatus, first }, cluster }) => {
-        expect(firstBack.outcome).toBe('unfenced')
-        expect(nodesBack.flatMap(taintsOf).filter(ours)).toEqual([])
-        expect(nodesBack.flatMap(taintsOf).some(({ key }) => key === 'team/own')).toBe(true)
-        expect(firstStatus?.phase).toBe('Unfenced')
-        expect(firstStatus?.unfenced).toMatchObject(
-          cluster.nodesOf().map((node) => ({ node, by: 'operator', epoch: first.committed.epoch + 1 })),
-        )
-        for (const { metadata } of nodesBack) {
-          expect(metadata.annotations?.['roomfence.io/unfenced']).toContain('by operator')
-          expect(metadata.annotations?.['roomfence.io/unfence-answer']).toBeUndefined()
-        }
-      })
+  test('unfence-of-a-room: an un-fence removes only our taints, and records its author and epoch', ({
+    observed: { firstBack, nodesBack, firstStatus, first },
+    cluster,
+  }) => {
+    expect(firstBack.outcome).toBe('unfenced')
+    expect(nodesBack.flatMap(taintsOf).filter(ours)).toEqual([])
+    expect(nodesBack.flatMap(taintsOf).some(({ key }) => key === 'team/own')).toBe(true)
+    expect(firstStatus?.phase).toBe('Unfenced')
+    expect(firstStatus?.unfenced).toMatchObject(
+      cluster.nodesOf().map((node) => ({ node, by: 'operator', epoch: first.committed.epoch + 1 })),
+    )
+    for (const { metadata } of nodesBack) {
+      expect(metadata.annotations?.['roomfence.io/unfenced']).toContain('by operator')
+      expect(metadata.annotations?.['roomfence.io/unfence-answer']).toBeUndefined()
+    }
+  })
 
-test('no-failback: no workload moves back after an un-fence', ({ observed: { placesBefore, placesAfter } }) => {
-        expect(placesAfter).toEqual(placesBefore)
-        expect(placesAfter.map(({ room }) => room)).toEqual([SURVIVING_ROOM, SURVIVING_ROOM])
-      })
+  test('no-failback: no workload moves back after an un-fence', ({ observed: { placesBefore, placesAfter } }) => {
+    expect(placesAfter).toEqual(placesBefore)
+    expect(placesAfter.map(({ room }) => room)).toEqual([SURVIVING_ROOM, SURVIVING_ROOM])
+  })
 
-test('flapping-is-reported: a second fence soon after an un-fence is reported as flapping', ({ observed: { flappingStatus, second, firstStatus, flappingEvents }, cluster }) => {
-        expect(firstStatus?.flapping).toBeUndefined()
-        expect(flappingStatus?.flapping).toMatchObject({ fencesBefore: 1 })
-        expect(Date.parse(flappingStatus?.flapping?.unfenceNotBefore ?? '')).toBeGreaterThan(0)
-        expect(second.events.filter((event) => event.kind === 'flapping')).toHaveLength(1)
-        expect(flappingEvents).toHaveLength(cluster.nodesOf().length)
-      })
+  test('flapping-is-reported: a second fence soon after an un-fence is reported as flapping', ({
+    observed: { flappingStatus, second, firstStatus, flappingEvents },
+    cluster,
+  }) => {
+    expect(firstStatus?.flapping).toBeUndefined()
+    expect(flappingStatus?.flapping).toMatchObject({ fencesBefore: 1 })
+    expect(Date.parse(flappingStatus?.flapping?.unfenceNotBefore ?? '')).toBeGreaterThan(0)
+    expect(second.events.filter((event) => event.kind === 'flapping')).toHaveLength(1)
+    expect(flappingEvents).toHaveLength(cluster.nodesOf().length)
+  })
 
-test('flapping-waits: the next un-fence is rejected until the back-off has passed', ({ observed: { tooEarly, earlyAnswer, rejectionEvents, inTime }, cluster }) => {
-        expect(checksOf(tooEarly)).toContain(`${cluster.nodesOf()[0] ?? ''} flapping`)
-        expect(earlyAnswer).toMatch(/rejected \(flapping\): fenced again after 1 fence .* not accepted before \d{4}-/)
-        expect(rejectionEvents.some((note) => note.includes('rejected (flapping)'))).toBe(true)
-        expect(inTime).toMatchObject({ outcome: 'unfenced', overridden: [] })
-      })
+  test('flapping-waits: the next un-fence is rejected until the back-off has passed', ({
+    observed: { tooEarly, earlyAnswer, rejectionEvents, inTime },
+    cluster,
+  }) => {
+    expect(checksOf(tooEarly)).toContain(`${cluster.nodesOf()[0] ?? ''} flapping`)
+    expect(earlyAnswer).toMatch(/rejected \(flapping\): fenced again after 1 fence .* not accepted before \d{4}-/)
+    expect(rejectionEvents.some((note) => note.includes('rejected (flapping)'))).toBe(true)
+    expect(inTime).toMatchObject({ outcome: 'unfenced', overridden: [] })
+  })
 
-test('flapping-forced: a forced un-fence overrides the back-off, and the Fence records that', ({ observed: { forced, secondStatus }, cluster }) => {
-        const [first = ''] = cluster.nodesOf()
-        expect(forced.outcome === 'unfenced' && forced.overridden.map(({ node, check }) => `${node} ${check}`)).toContain(
-          `${first} flapping`,
-        )
-        const record = secondStatus?.unfenced?.find(({ node }) => node === first)
-        expect(record?.overridden).toContainEqual(expect.stringMatching(/^flapping: fenced again after 1 fence/))
-      })
+  test('flapping-forced: a forced un-fence overrides the back-off, and the Fence records that', ({
+    observed: { forced, secondStatus },
+    cluster,
+  }) => {
+    const [first = ''] = cluster.nodesOf()
+    expect(forced.outcome === 'unfenced' && forced.overridden.map(({ node, check }) => `${node} ${check}`)).toContain(`${first} flapping`)
+    const record = secondStatus?.unfenced?.find(({ node }) => node === first)
+    expect(record?.overridden).toContainEqual(expect.stringMatching(/^flapping: fenced again after 1 fence/))
+  })
 })

@@ -50,39 +50,45 @@ async function setup(cluster: Cluster): Promise<ControlAway> {
   return { ...observed, result, uids, phasesWhileAway, eventWhileAway: eventWhileAway, fenceWhileAway }
 }
 
-
-
 describe('an outage of virt-controller and virt-api', () => {
   const test = sharedCluster('kubevirt-control-away', setup)
 
-test('kubevirt-away-others-served: other workloads move while KubeVirt is down, and the API server is not reported as down', async ({ observed: { phasesWhileAway, eventWhileAway, fenceWhileAway } }) => {
-        expect(phasesWhileAway).toEqual(['Running', 'Running'])
-        // It depends on the machine whether KubeVirt has been away for long enough to call an operator.
-        expect(['Acting', 'NeedsOperator']).toContain(fenceWhileAway)
-        const reported = eventWhileAway.map(({ kind }) => kind)
-        expect(reported).toContain('step-failed')
-        expect(reported).not.toContain('api-unavailable')
-      })
+  test('kubevirt-away-others-served: other workloads move while KubeVirt is down, and the API server is not reported as down', async ({
+    observed: { phasesWhileAway, eventWhileAway, fenceWhileAway },
+  }) => {
+    expect(phasesWhileAway).toEqual(['Running', 'Running'])
+    // It depends on the machine whether KubeVirt has been away for long enough to call an operator.
+    expect(['Acting', 'NeedsOperator']).toContain(fenceWhileAway)
+    const reported = eventWhileAway.map(({ kind }) => kind)
+    expect(reported).toContain('step-failed')
+    expect(reported).not.toContain('api-unavailable')
+  })
 
-test('kubevirt-away-touched: old instances are touched only after virt-api has accepted a dry run', async ({ observed: { writes, uids }, cluster }) => {
-        const touches = writes.filter(({ verb, path }) => verb === 'patch' && path.includes('/virtualmachineinstances/'))
-        const failed = touches.filter(({ outcome }) => outcome !== 'ok')
-        // No instance is written before a dry run said that it can be.
-        expect(failed.length).toBeGreaterThan(0)
-        expect(failed.every(({ isDryRun }) => isDryRun)).toBe(true)
-        const written = touches.findIndex(isTouch)
-        expect(written).toBeGreaterThan(0)
-        expect(touches.slice(0, written).some(({ isDryRun, outcome }) => isDryRun && outcome === 'ok')).toBe(true)
-        const touched = cluster.log
-          .changes('virtualmachineinstances')
-          .filter(({ object }) => object.metadata.annotations?.['roomfence.io/touched'] !== undefined)
-        expect(touched.length).toBeGreaterThan(0)
-        expect(touched.every(({ object }) => [...uids.values()].includes(object.metadata.uid))).toBe(true)
-      })
+  test('kubevirt-away-touched: old instances are touched only after virt-api has accepted a dry run', async ({
+    observed: { writes, uids },
+    cluster,
+  }) => {
+    const touches = writes.filter(({ verb, path }) => verb === 'patch' && path.includes('/virtualmachineinstances/'))
+    const failed = touches.filter(({ outcome }) => outcome !== 'ok')
+    // No instance is written before a dry run said that it can be.
+    expect(failed.length).toBeGreaterThan(0)
+    expect(failed.every(({ isDryRun }) => isDryRun)).toBe(true)
+    const written = touches.findIndex(isTouch)
+    expect(written).toBeGreaterThan(0)
+    expect(touches.slice(0, written).some(({ isDryRun, outcome }) => isDryRun && outcome === 'ok')).toBe(true)
+    const touched = cluster.log
+      .changes('virtualmachineinstances')
+      .filter(({ object }) => object.metadata.annotations?.['roomfence.io/touched'] !== undefined)
+    expect(touched.length).toBeGreaterThan(0)
+    expect(touched.every(({ object }) => [...uids.values()].includes(object.metadata.uid))).toBe(true)
+  })
 
-test('kubevirt-away-and-back: every VM restarts when KubeVirt returns, and the Manual VM gets one start request', async ({ observed: { result, uids, events }, cluster }) => {
-        expect(result).toMatchObject({ outcome: 'finished', failed: [], blocked: [] })
-        for (const name of ['first', 'second']) expect((await cluster.vmiRuns(name, SURVIVING_ROOM)).metadata.uid).not.toBe(uids.get(name))
-        expect(events.filter((event) => event.kind === 'step-done' && event.subject === `${cluster.namespace}/second start`)).toHaveLength(1)
-      })
+  test('kubevirt-away-and-back: every VM restarts when KubeVirt returns, and the Manual VM gets one start request', async ({
+    observed: { result, uids, events },
+    cluster,
+  }) => {
+    expect(result).toMatchObject({ outcome: 'finished', failed: [], blocked: [] })
+    for (const name of ['first', 'second']) expect((await cluster.vmiRuns(name, SURVIVING_ROOM)).metadata.uid).not.toBe(uids.get(name))
+    expect(events.filter((event) => event.kind === 'step-done' && event.subject === `${cluster.namespace}/second start`)).toHaveLength(1)
+  })
 })

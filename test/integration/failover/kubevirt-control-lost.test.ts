@@ -69,7 +69,9 @@ async function setup(cluster: Cluster): Promise<ControlLost> {
       (error: unknown) => isApiError(error, 404),
     ),
   )
-  const after = isReal() ? await cluster.until('the endpoint is gone', async () => ((await addresses(cluster)).length === 0 ? [] : undefined)) : []
+  const after = isReal()
+    ? await cluster.until('the endpoint is gone', async () => ((await addresses(cluster)).length === 0 ? [] : undefined))
+    : []
   const eventWhileHanging = observed.events.map(({ kind }) => kind)
   // What a cluster network does when the endpoint is gone: calls reach the virt-api that lives.
   control.answerAgain()
@@ -87,38 +89,46 @@ async function setup(cluster: Cluster): Promise<ControlLost> {
 
 const nonEmpty = <T>(items: readonly T[]): readonly T[] | undefined => (items.length > 0 ? items : undefined)
 
-
-
 describe('the loss of virt-controller and virt-api', () => {
   const test = sharedCluster('kubevirt-control-lost', setup)
 
-test('kubevirt-control-pods-first: the pods of virt-api and virt-controller are deleted before any VM', async ({ observed: { writes, lostController } }) => {
-        const cleared = writes.flatMap(({ verb, path }) =>
-          verb === 'delete' && path.includes('/pods/') ? [path.slice(path.lastIndexOf('/') + 1)] : [],
-        )
-        expect(cleared.slice(0, 2)).toEqual([lostApi, lostController])
-        expect(cleared.slice(2).every((name) => name.startsWith('virt-launcher'))).toBe(true)
-        expect(cleared.length).toBeGreaterThanOrEqual(5)
-      })
+  test('kubevirt-control-pods-first: the pods of virt-api and virt-controller are deleted before any VM', async ({
+    observed: { writes, lostController },
+  }) => {
+    const cleared = writes.flatMap(({ verb, path }) =>
+      verb === 'delete' && path.includes('/pods/') ? [path.slice(path.lastIndexOf('/') + 1)] : [],
+    )
+    expect(cleared.slice(0, 2)).toEqual([lostApi, lostController])
+    expect(cleared.slice(2).every((name) => name.startsWith('virt-launcher'))).toBe(true)
+    expect(cleared.length).toBeGreaterThanOrEqual(5)
+  })
 
-test('kubevirt-virt-controller-lost: the Lease of the lost virt-controller is released, and its standby restarts the VMs', async ({ observed: { events, lostController, leader, result }, cluster }) => {
-        expect(events).toContainEqual(
-          expect.objectContaining({ kind: 'lease-released', lease: 'kubevirt/virt-controller', holder: lostController }),
-        )
-        expect(leader).toBe(spareController)
-        expect(result).toMatchObject({ outcome: 'finished', failed: [], blocked: [] })
-        expect(result.running.toSorted()).toEqual(Object.keys(vms).map((name) => `${cluster.namespace}/${name}`))
-        for (const name of Object.keys(vms)) await cluster.vmiRuns(name, SURVIVING_ROOM)
-      })
+  test('kubevirt-virt-controller-lost: the Lease of the lost virt-controller is released, and its standby restarts the VMs', async ({
+    observed: { events, lostController, leader, result },
+    cluster,
+  }) => {
+    expect(events).toContainEqual(
+      expect.objectContaining({ kind: 'lease-released', lease: 'kubevirt/virt-controller', holder: lostController }),
+    )
+    expect(leader).toBe(spareController)
+    expect(result).toMatchObject({ outcome: 'finished', failed: [], blocked: [] })
+    expect(result.running.toSorted()).toEqual(Object.keys(vms).map((name) => `${cluster.namespace}/${name}`))
+    for (const name of Object.keys(vms)) await cluster.vmiRuns(name, SURVIVING_ROOM)
+  })
 
-test('kubevirt-virt-api-hangs: launchers are deleted while calls to the lost virt-api hang', async ({ observed: { eventWhileHanging } }) => {
-        expect(eventWhileHanging.filter((kind) => kind === 'pod-cleared').length).toBeGreaterThanOrEqual(5)
-        expect(eventWhileHanging).not.toContain('finished')
-      })
+  test('kubevirt-virt-api-hangs: launchers are deleted while calls to the lost virt-api hang', async ({
+    observed: { eventWhileHanging },
+  }) => {
+    expect(eventWhileHanging.filter((kind) => kind === 'pod-cleared').length).toBeGreaterThanOrEqual(5)
+    expect(eventWhileHanging).not.toContain('finished')
+  })
 
-      // The embedded cluster has no EndpointSlice controller.
-if (isReal()) test('kubevirt-virt-api-endpoint-goes: deleting the lost virt-api pod removes its endpoint from the Service', async ({ observed: { endpoints } }) => {
-        expect(endpoints?.[0]).toHaveLength(1)
-        expect(endpoints?.[1]).toEqual([])
-      })
+  // The embedded cluster has no EndpointSlice controller.
+  if (isReal())
+    test('kubevirt-virt-api-endpoint-goes: deleting the lost virt-api pod removes its endpoint from the Service', async ({
+      observed: { endpoints },
+    }) => {
+      expect(endpoints?.[0]).toHaveLength(1)
+      expect(endpoints?.[1]).toEqual([])
+    })
 })

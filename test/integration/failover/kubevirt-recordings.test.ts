@@ -110,13 +110,13 @@ describe('the recorded VM', () => {
     expect(seen.actions).toEqual(actions)
   })
 
-  test.each(['d_vmidelete.rof', 'd_vmidelete.manual'])('%s, whose instance was deleted before, is not started by us', (name) => {
+  test.each(['d_vmidelete.rof', 'd_vmidelete.manual'])('%s, whose instance was deleted before the fence, is not started', (name) => {
     const seen = followed(name, 39)
     expect(seen.actions).toEqual([])
     expect(seen.states[0]).toBe('ordered')
   })
 
-  test('e_restart.manual, which was to be restarted, comes back by the start that is queued', () => {
+  test('e_restart.manual returns through its queued start', () => {
     const seen = followed('e_restart.manual', 39)
     expect(seen.actions).toEqual([])
     expect(seen.states).toEqual(['ordered', 'running'])

@@ -7,7 +7,6 @@ import { type Cluster, type FenceObject, type ObservedFailover, sharedCluster } 
 import { createDeployment, createStatefulSet, createVm, preferringNode } from './harness/objects.ts'
 import type { AnyObject } from './harness/recording.ts'
 
-
 const OUT_OF_SERVICE_KEY = 'node.kubernetes.io/out-of-service'
 const taintKeys = ({ spec }: AnyObject): readonly string[] =>
   ((spec as { taints?: readonly { key: string }[] }).taints ?? []).map(({ key }) => key)
@@ -81,46 +80,54 @@ async function setup(cluster: Cluster): Promise<Observed> {
   }
 }
 
-
-
 describe('a node whose proof is late', () => {
   const test = sharedCluster('node-by-node', setup)
 
-test('order-out-of-service-node-by-node: a node is put out of service without waiting for the proof of another node', ({ observed: { soon, late, waiting, keysWhileWaiting }, cluster }) => {
-        expect(keysWhileWaiting).toContain('roomfence.io/fenced')
-        expect(keysWhileWaiting).not.toContain(OUT_OF_SERVICE_KEY)
-        expect(waiting.nodes.map(({ name, outOfService }) => [name, outOfService])).toEqual([
-          [soon, true],
-          [late, false],
-        ])
-        const firstWith = (node: string): number =>
-          cluster.log.changes('nodes').find(({ object }) => object.metadata.name === node && taintKeys(object).includes(OUT_OF_SERVICE_KEY))
-            ?.version ?? -1
-        expect(firstWith(soon)).toBeGreaterThan(-1)
-        expect(firstWith(soon)).toBeLessThan(firstWith(late))
-      })
+  test('order-out-of-service-node-by-node: a node is put out of service without waiting for the proof of another node', ({
+    observed: { soon, late, waiting, keysWhileWaiting },
+    cluster,
+  }) => {
+    expect(keysWhileWaiting).toContain('roomfence.io/fenced')
+    expect(keysWhileWaiting).not.toContain(OUT_OF_SERVICE_KEY)
+    expect(waiting.nodes.map(({ name, outOfService }) => [name, outOfService])).toEqual([
+      [soon, true],
+      [late, false],
+    ])
+    const firstWith = (node: string): number =>
+      cluster.log.changes('nodes').find(({ object }) => object.metadata.name === node && taintKeys(object).includes(OUT_OF_SERVICE_KEY))
+        ?.version ?? -1
+    expect(firstWith(soon)).toBeGreaterThan(-1)
+    expect(firstWith(soon)).toBeLessThan(firstWith(late))
+  })
 
-test('order-nothing-with-storage-goes-unproved: a VM and a StatefulSet pod wait for their proof, and the Fence says why', async ({ observed: { late, waiting, lateUids, lateUidsWhileWaiting, result }, cluster }) => {
-        for (const name of ['late', 'late-db']) expect(lateUidsWhileWaiting.get(name)).toBe(lateUids.get(name))
-        for (const name of ['late', 'late-db-0'])
-          expect(waiting.workloads.find((workload) => workload.name === name)).toMatchObject({
-            state: 'waiting',
-            proof: '',
-            reason: expect.stringContaining('it has not said that it killed') as string,
-          })
-        expect(waiting.nodes.find(({ name }) => name === late)?.waitingFor).toMatch(
-          /^[^:]*\/(?:virt-launcher-late-|late-db-0)[^:]*: .*it has not said that it killed/,
-        )
-        expect(result).toMatchObject({ outcome: 'finished', failed: [], blocked: [] })
-        expect((await cluster.vmiRuns('late', SURVIVING_ROOM)).metadata.uid).not.toBe(lateUids.get('late'))
+  test('order-nothing-with-storage-goes-unproved: a VM and a StatefulSet pod wait for their proof, and the Fence says why', async ({
+    observed: { late, waiting, lateUids, lateUidsWhileWaiting, result },
+    cluster,
+  }) => {
+    for (const name of ['late', 'late-db']) expect(lateUidsWhileWaiting.get(name)).toBe(lateUids.get(name))
+    for (const name of ['late', 'late-db-0'])
+      expect(waiting.workloads.find((workload) => workload.name === name)).toMatchObject({
+        state: 'waiting',
+        proof: '',
+        reason: expect.stringContaining('it has not said that it killed') as string,
       })
+    expect(waiting.nodes.find(({ name }) => name === late)?.waitingFor).toMatch(
+      /^[^:]*\/(?:virt-launcher-late-|late-db-0)[^:]*: .*it has not said that it killed/,
+    )
+    expect(result).toMatchObject({ outcome: 'finished', failed: [], blocked: [] })
+    expect((await cluster.vmiRuns('late', SURVIVING_ROOM)).metadata.uid).not.toBe(lateUids.get('late'))
+  })
 
-test('order-without-storage-no-wait: a pod without storage is replaced without a proof', ({ observed: { lateUids, lateUidsWhileWaiting } }) => {
-        expect(lateUidsWhileWaiting.get('late-web')).toBeDefined()
-        expect(lateUidsWhileWaiting.get('late-web')).not.toBe(lateUids.get('late-web'))
-      })
+  test('order-without-storage-no-wait: a pod without storage is replaced without a proof', ({
+    observed: { lateUids, lateUidsWhileWaiting },
+  }) => {
+    expect(lateUidsWhileWaiting.get('late-web')).toBeDefined()
+    expect(lateUidsWhileWaiting.get('late-web')).not.toBe(lateUids.get('late-web'))
+  })
 
-test('kubevirt-leases-need-the-proof: a leader Lease is released only with a proof for the node of its holder', ({ observed: { holders, late } }) => {
-        expect(holders).toEqual([`${late}_1`, ''])
-      })
+  test('kubevirt-leases-need-the-proof: a leader Lease is released only with a proof for the node of its holder', ({
+    observed: { holders, late },
+  }) => {
+    expect(holders).toEqual([`${late}_1`, ''])
+  })
 })

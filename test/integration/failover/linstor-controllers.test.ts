@@ -11,23 +11,26 @@ import { LOST_ROOM } from './harness/backend.ts'
 import { type Cluster, test } from './harness/cluster.ts'
 import { createDeployment, runVms } from './harness/objects.ts'
 
-test.for(['linstor-controller', 'linstor-csi-controller'])('a VM starts after %s, which was lost with its room', async (name, { cluster }) => {
-  await createDeployment(cluster.api, cluster.namespace, { name, room: LOST_ROOM, labels: { 'app.kubernetes.io/component': name } })
-  await cluster.podsRun(name, LOST_ROOM)
-  await runVms(cluster, 'db')
+test.for(['linstor-controller', 'linstor-csi-controller'])(
+  'a VM starts after %s, which was lost with its room',
+  async (name, { cluster }) => {
+    await createDeployment(cluster.api, cluster.namespace, { name, room: LOST_ROOM, labels: { 'app.kubernetes.io/component': name } })
+    await cluster.podsRun(name, LOST_ROOM)
+    await runVms(cluster, 'db')
 
-  for (const host of cluster.standIns.room('room-a')) host.refuseStarts('the image is being pulled')
-  await cluster.powerOff()
-  const failover = cluster.failover()
-  const attachment = () => readAll(cluster.standIns.store, 'volumeattachments').find(({ spec }) => spec.nodeName === 'a1')
-  const refusals = () => cluster.standIns.store.list('events').filter(({ reason }) => reason === 'FailedMapVolume')
-  await cluster.until('the new controller has failed to start for a while', () => refusals().length >= 7)
-  expect(attachment()?.status?.attached).not.toBe(true)
-  expect(refusals().every((event) => JSON.stringify(event).includes(name))).toBe(true)
+    for (const host of cluster.standIns.room('room-a')) host.refuseStarts('the image is being pulled')
+    await cluster.powerOff()
+    const failover = cluster.failover()
+    const attachment = () => readAll(cluster.standIns.store, 'volumeattachments').find(({ spec }) => spec.nodeName === 'a1')
+    const refusals = () => cluster.standIns.store.list('events').filter(({ reason }) => reason === 'FailedMapVolume')
+    await cluster.until('the new controller has failed to start for a while', () => refusals().length >= 7)
+    expect(attachment()?.status?.attached).not.toBe(true)
+    expect(refusals().every((event) => JSON.stringify(event).includes(name))).toBe(true)
 
-  for (const host of cluster.standIns.room('room-a')) host.refuseStarts(undefined)
-  expect(await failover.done).toMatchObject({ outcome: 'finished', running: ['vms/db'] })
-})
+    for (const host of cluster.standIns.room('room-a')) host.refuseStarts(undefined)
+    expect(await failover.done).toMatchObject({ outcome: 'finished', running: ['vms/db'] })
+  },
+)
 
 /** An agent's own coordinator loses the VM `db`. LINSTOR's Service has its endpoint on `controllerNode`. */
 async function loseRoom(cluster: Cluster, controllerNode: string | undefined) {
@@ -60,14 +63,17 @@ async function loseRoom(cluster: Cluster, controllerNode: string | undefined) {
   const record = () => coordinator.failovers.statuses.get(1)?.workloads[0]
   return {
     linstor,
-    addNamesake: () => cluster.standIns.store.create('endpointslices', { ...slice('b1'), metadata: { ...slice('b1').metadata, namespace: 'default' } }),
+    addNamesake: () =>
+      cluster.standIns.store.create('endpointslices', { ...slice('b1'), metadata: { ...slice('b1').metadata, namespace: 'default' } }),
     waitsFor: async (text: string) => cluster.until(text, () => record()?.state === 'waiting' && record()?.reason.includes(text) === true),
     restarts: async () => cluster.until('the VM runs in room A', () => record()?.state === 'running'),
     moveController: () => cluster.standIns.store.update('endpointslices', slice('a1')),
   }
 }
 
-test('linstor-waits-for-device: a VM restarts when the new controller knows the device of a surviving replica, and not before', async ({ cluster }) => {
+test('linstor-waits-for-device: a VM restarts when the new controller knows the device of a surviving replica, and not before', async ({
+  cluster,
+}) => {
   const { linstor, waitsFor, restarts, moveController } = await loseRoom(cluster, 'b1')
   await waitsFor('is not running on a surviving node')
   moveController()

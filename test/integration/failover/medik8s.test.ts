@@ -12,7 +12,6 @@ import { recordingsOf } from '../../support/recordings.ts'
 import { type Cluster, test } from './harness/cluster.ts'
 import { runVms } from './harness/objects.ts'
 
-
 const recordings = recordingsOf('medik8s')
 /** As SelfNodeRemediation has them on a dead node while it evicts what is there. */
 const theirs = (): readonly Taint[] => {

@@ -79,7 +79,10 @@ function failureOf(id: string, edits: readonly Mutation[], { passed, failed, err
 
 const files = testFiles()
 
-const { args: asked } = createProgram('mutations').description('run each test without its rule').argument('[ids...]', 'by default all').parse()
+const { args: asked } = createProgram('mutations')
+  .description('run each test without its rule')
+  .argument('[ids...]', 'by default all')
+  .parse()
 const isAsked = ({ id }: Mutation): boolean => asked.length === 0 || asked.includes(id)
 const queue = [...Map.groupBy(mutations.filter(isAsked), ({ id }) => id)]
 const total = queue.length
@@ -103,7 +106,5 @@ try {
 } finally {
   for (const copy of trees) rmSync(copy, { recursive: true })
 }
-process.stdout.write(
-  `${total - missed.length} of ${total} mutations are caught${missed.map((id) => `\n  not ${id}`).join('')}\n`,
-)
+process.stdout.write(`${total - missed.length} of ${total} mutations are caught${missed.map((id) => `\n  not ${id}`).join('')}\n`)
 process.exitCode = missed.length === 0 && total > 0 ? 0 : 1

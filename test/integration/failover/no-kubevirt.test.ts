@@ -16,18 +16,19 @@ async function setup(cluster: Cluster): Promise<ObservedFailover & { readonly re
   return cluster.failedOver()
 }
 
-
-
 describe('a cluster without KubeVirt', () => {
   const test = sharedCluster('no-kubevirt', setup, 'without-kubevirt')
 
-test('kubevirt-not-installed: other workloads restart, and the Fence finishes', async ({ observed: { result, events, committed }, cluster }) => {
-        const missing = await cluster.api.list('/apis/kubevirt.io/v1/virtualmachines').catch((error: unknown) => isApiError(error, 404))
-        expect(missing).toBe(true)
-        expect(result).toMatchObject({ outcome: 'finished', failed: [], blocked: [] })
-        expect(events.filter(({ kind }) => kind === 'api-unavailable' || kind === 'step-failed')).toEqual([])
-        await cluster.podsRun('db', SURVIVING_ROOM)
-        await cluster.podsRun('web', SURVIVING_ROOM)
-        expect((await cluster.fence(committed.id)).status?.phase).toBe('Finished')
-      })
+  test('kubevirt-not-installed: other workloads restart, and the Fence finishes', async ({
+    observed: { result, events, committed },
+    cluster,
+  }) => {
+    const missing = await cluster.api.list('/apis/kubevirt.io/v1/virtualmachines').catch((error: unknown) => isApiError(error, 404))
+    expect(missing).toBe(true)
+    expect(result).toMatchObject({ outcome: 'finished', failed: [], blocked: [] })
+    expect(events.filter(({ kind }) => kind === 'api-unavailable' || kind === 'step-failed')).toEqual([])
+    await cluster.podsRun('db', SURVIVING_ROOM)
+    await cluster.podsRun('web', SURVIVING_ROOM)
+    expect((await cluster.fence(committed.id)).status?.phase).toBe('Finished')
+  })
 })

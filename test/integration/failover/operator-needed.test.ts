@@ -50,11 +50,13 @@ test('a delete that a policy refuses calls an operator with the message of the p
   const client: typeof cluster.client = {
     ...cluster.client,
     delete: async (path, options) => {
-      if (isDenied && path.includes('virt-launcher-one')) throw new KubeError('forbidden', text, { method: 'DELETE', path, status: 403, reason: 'Forbidden' })
+      if (isDenied && path.includes('virt-launcher-one'))
+        throw new KubeError('forbidden', text, { method: 'DELETE', path, status: 403, reason: 'Forbidden' })
       return cluster.client.delete(path, options)
     },
   }
-  const isDeleted = (vm: string) => cluster.standIns.store.list('pods').every(({ metadata }) => !metadata.name.startsWith(`virt-launcher-${vm}`))
+  const isDeleted = (vm: string) =>
+    cluster.standIns.store.list('pods').every(({ metadata }) => !metadata.name.startsWith(`virt-launcher-${vm}`))
   const one = cluster.failover({ client })
   await cluster.until('the other pod is deleted', () => isDeleted('two'))
   expect(await statusIn(cluster, one, 'NeedsOperator')).toMatchObject({

@@ -17,7 +17,8 @@ const SITES = Number(process.env['ROOMFENCE_CLUSTERS'] ?? 6)
 /** The embedded cluster runs a hundred times faster than a real one, so a VM that is merely late starts within this time. */
 const LATE_MS = 500
 
-const mostly = <const Usual, const Rare>(usual: Usual, ...rare: readonly Rare[]) => fc.constantFrom<Usual | Rare>(usual, usual, usual, ...rare)
+const mostly = <const Usual, const Rare>(usual: Usual, ...rare: readonly Rare[]) =>
+  fc.constantFrom<Usual | Rare>(usual, usual, usual, ...rare)
 const vmArbitrary = fc.record({
   node: fc.constantFrom('b1', 'b2'),
   runStrategy: mostly('Always', 'RerunOnFailure', 'Manual', 'Once', 'no VirtualMachine'),

@@ -170,55 +170,62 @@ const everyWrite = (cluster: Cluster): readonly RegExp[] => [
   /^start virtualmachines manual$/,
 ]
 
-
-
 describe('an executor that is killed repeatedly', () => {
   const test = sharedCluster('resumption', setup)
 
-test('resumed-at-every-write: another executor finishes after a kill before or after each write', async ({ observed: { deaths, fence }, cluster }) => {
-        for (const write of everyWrite(cluster))
-          expect(
-            deaths.filter((death) => write.test(death.write)).map(({ when }) => when),
-            String(write),
-          ).toEqual(['before', 'after'])
-        // after every step there is something to record, and there it dies as well
-        const steps = deaths.filter(({ write, when }) => when === 'after' && !write.startsWith('record') && !write.startsWith('make'))
-        const records = deaths.filter(({ write, when }) => when === 'after' && write.startsWith('record'))
-        expect(records.length).toBeGreaterThan(steps.length / 2)
-        expect(fence.status).toMatchObject({ phase: 'Finished', stuck: [] })
-        for (const name of ['always', 'manual']) await cluster.vmiRuns(name, SURVIVING_ROOM)
-        for (const app of ['db', 'stale', 'batch', 'control', 'web']) await cluster.podsRun(app, SURVIVING_ROOM)
-      })
+  test('resumed-at-every-write: another executor finishes after a kill before or after each write', async ({
+    observed: { deaths, fence },
+    cluster,
+  }) => {
+    for (const write of everyWrite(cluster))
+      expect(
+        deaths.filter((death) => write.test(death.write)).map(({ when }) => when),
+        String(write),
+      ).toEqual(['before', 'after'])
+    // after every step there is something to record, and there it dies as well
+    const steps = deaths.filter(({ write, when }) => when === 'after' && !write.startsWith('record') && !write.startsWith('make'))
+    const records = deaths.filter(({ write, when }) => when === 'after' && write.startsWith('record'))
+    expect(records.length).toBeGreaterThan(steps.length / 2)
+    expect(fence.status).toMatchObject({ phase: 'Finished', stuck: [] })
+    for (const name of ['always', 'manual']) await cluster.vmiRuns(name, SURVIVING_ROOM)
+    for (const app of ['db', 'stale', 'batch', 'control', 'web']) await cluster.podsRun(app, SURVIVING_ROOM)
+  })
 
-test('resumed-knows-what-was: the facts from before the fence and its start time survive every takeover', ({ observed: { fence, uids, startedAt }, cluster }) => {
-        const recorded = (name: string) => fence.status?.workloads.find((one) => one.name === name && one.namespace === cluster.namespace)
-        for (const name of ['always', 'manual'])
-          expect(recorded(name)).toMatchObject({ uid: uids.get(name), phaseBefore: 'Running', proof: 'storage', state: 'running' })
-        expect(recorded('manual')).toMatchObject({ runStrategy: 'Manual' })
-        for (const name of ['db-0', 'stale-0']) expect(recorded(name)).toMatchObject({ uid: uids.get(name), state: 'cleared' })
-        expect(cluster.roomOf(recorded('always')?.node)).toBe(LOST_ROOM)
-        expect(startedAt).not.toBe('')
-        expect((fence.status as { readonly startedAt?: string }).startedAt).toBe(startedAt)
-      })
+  test('resumed-knows-what-was: the facts from before the fence and its start time survive every takeover', ({
+    observed: { fence, uids, startedAt },
+    cluster,
+  }) => {
+    const recorded = (name: string) => fence.status?.workloads.find((one) => one.name === name && one.namespace === cluster.namespace)
+    for (const name of ['always', 'manual'])
+      expect(recorded(name)).toMatchObject({ uid: uids.get(name), phaseBefore: 'Running', proof: 'storage', state: 'running' })
+    expect(recorded('manual')).toMatchObject({ runStrategy: 'Manual' })
+    for (const name of ['db-0', 'stale-0']) expect(recorded(name)).toMatchObject({ uid: uids.get(name), state: 'cleared' })
+    expect(cluster.roomOf(recorded('always')?.node)).toBe(LOST_ROOM)
+    expect(startedAt).not.toBe('')
+    expect((fence.status as { readonly startedAt?: string }).startedAt).toBe(startedAt)
+  })
 
-test('resumed-does-nothing-twice: each workload restarts once, and each node gets each taint once', async ({ observed: { uids, executors }, cluster }) => {
-        const { log, namespace, api } = cluster
-        expect(executors.length).toBeGreaterThan(40)
-        const madeAgain = (kind: 'pods' | 'virtualmachineinstances', name: RegExp): number =>
-          new Set(
-            log
-              .changes(kind)
-              .filter(({ object }) => object.metadata.namespace === namespace && name.test(object.metadata.name))
-              .map(({ object }) => object.metadata.uid)
-              .filter((uid) => ![...uids.values()].includes(uid)),
-          ).size
-        for (const name of [/^always$/, /^manual$/]) expect(madeAgain('virtualmachineinstances', name), String(name)).toBe(1)
-        for (const name of [/^virt-launcher-/, /^db-0$/, /^stale-0$/, /^batch-/, /^control-/, /^web-/])
-          expect(madeAgain('pods', name), String(name)).toBe(name.source.includes('launcher') ? 2 : 1)
-        for (const node of cluster.nodesOf()) {
-          const { spec } = await api.get<{ spec: { taints: readonly { readonly key: string }[] } }>(`/api/v1/nodes/${node}`)
-          for (const key of ['roomfence.io/fenced', 'node.kubernetes.io/out-of-service'])
-            expect(spec.taints.filter((taint) => taint.key === key)).toHaveLength(1)
-        }
-      })
+  test('resumed-does-nothing-twice: each workload restarts once, and each node gets each taint once', async ({
+    observed: { uids, executors },
+    cluster,
+  }) => {
+    const { log, namespace, api } = cluster
+    expect(executors.length).toBeGreaterThan(40)
+    const madeAgain = (kind: 'pods' | 'virtualmachineinstances', name: RegExp): number =>
+      new Set(
+        log
+          .changes(kind)
+          .filter(({ object }) => object.metadata.namespace === namespace && name.test(object.metadata.name))
+          .map(({ object }) => object.metadata.uid)
+          .filter((uid) => ![...uids.values()].includes(uid)),
+      ).size
+    for (const name of [/^always$/, /^manual$/]) expect(madeAgain('virtualmachineinstances', name), String(name)).toBe(1)
+    for (const name of [/^virt-launcher-/, /^db-0$/, /^stale-0$/, /^batch-/, /^control-/, /^web-/])
+      expect(madeAgain('pods', name), String(name)).toBe(name.source.includes('launcher') ? 2 : 1)
+    for (const node of cluster.nodesOf()) {
+      const { spec } = await api.get<{ spec: { taints: readonly { readonly key: string }[] } }>(`/api/v1/nodes/${node}`)
+      for (const key of ['roomfence.io/fenced', 'node.kubernetes.io/out-of-service'])
+        expect(spec.taints.filter((taint) => taint.key === key)).toHaveLength(1)
+    }
+  })
 })

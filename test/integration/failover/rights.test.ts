@@ -14,7 +14,10 @@ test('with the shipped rights, no step fails and no Event is dropped', async ({ 
   cluster.standIns.store.create('leases', { metadata: { name: 'kcm', namespace: 'kube-system' }, spec: { holderIdentity: 'b1_5f' } })
   await cluster.powerOff()
   let stale = 'held'
-  const { committed, failover, events, done } = cluster.failover({ config: { onceVms: 'restart' }, dataGate: (volumes) => staleVolume(stale)(volumes) })
+  const { committed, failover, events, done } = cluster.failover({
+    config: { onceVms: 'restart' },
+    dataGate: (volumes) => staleVolume(stale)(volumes),
+  })
   await cluster.until('the held pod is protected', () => events.some((event) => event.kind === 'step-done' && event.step === 'tolerate'))
   stale = ''
   failover.poke()
@@ -59,7 +62,9 @@ test('an un-fence that lacks a right names the rule, and continues once it has i
       if (event.kind === 'api-unavailable') events.push(event.reason)
     },
   })
-  await cluster.until('the rule is named', () => events.includes('the ServiceAccount lacks a rule: apiGroups: [""], resources: ["nodes"], verbs: [patch]'))
+  await cluster.until('the rule is named', () =>
+    events.includes('the ServiceAccount lacks a rule: apiGroups: [""], resources: ["nodes"], verbs: [patch]'),
+  )
   await cluster.clientWith('few-rights', rbacRules)
   expect(await done).toBe(true)
 })

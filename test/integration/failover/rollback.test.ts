@@ -129,7 +129,9 @@ async function setup(cluster: Cluster): Promise<RolledBack> {
   const blockedAfter = await cluster.until('the blocked one is immune again', immune)
   await cluster.until('all but the blocked one run elsewhere again', async () => isMoved(cluster), 60_000)
   const nodes = await Promise.all(
-    cluster.nodesOf().map(async (name) => api.get<{ spec: { taints?: readonly { key: string; value?: string }[] } }>(`/api/v1/nodes/${name}`)),
+    cluster
+      .nodesOf()
+      .map(async (name) => api.get<{ spec: { taints?: readonly { key: string; value?: string }[] } }>(`/api/v1/nodes/${name}`)),
   )
   isUnanswered = false
   one.failover.poke()
@@ -144,28 +146,33 @@ async function setup(cluster: Cluster): Promise<RolledBack> {
   }
 }
 
-
-
 describe('a rollback of the API server', () => {
   const test = sharedCluster('rolled-back', setup, 'without-kubevirt')
 
-test('control-plane-rolled-back-fence: the Fence and the taints are written again after a rollback', ({ observed: { fences: { before, after }, taints, committed } }) => {
-        expect(after.metadata.uid).not.toBe(before.metadata.uid)
-        expect(after.spec).toEqual(before.spec)
-        const uids = (fence: FenceObject): readonly string[] => fence.status?.workloads.map(({ uid }) => uid).toSorted() ?? []
-        expect(uids(after)).toEqual(expect.arrayContaining([...uids(before)]))
-        for (const of of taints)
-          expect(of).toEqual(
-            expect.arrayContaining([`roomfence.io/fenced=${committed.epoch}`, 'node.kubernetes.io/out-of-service=roomfence']),
-          )
-      })
+  test('control-plane-rolled-back-fence: the Fence and the taints are written again after a rollback', ({
+    observed: {
+      fences: { before, after },
+      taints,
+      committed,
+    },
+  }) => {
+    expect(after.metadata.uid).not.toBe(before.metadata.uid)
+    expect(after.spec).toEqual(before.spec)
+    const uids = (fence: FenceObject): readonly string[] => fence.status?.workloads.map(({ uid }) => uid).toSorted() ?? []
+    expect(uids(after)).toEqual(expect.arrayContaining([...uids(before)]))
+    for (const of of taints)
+      expect(of).toEqual(expect.arrayContaining([`roomfence.io/fenced=${committed.epoch}`, 'node.kubernetes.io/out-of-service=roomfence']))
+  })
 
-test('control-plane-rolled-back-workloads: restored pods are deleted or protected again, and all restart elsewhere', async ({ observed: { result, blocked, blockedAfter }, cluster }) => {
-        expect(blockedAfter.metadata).toMatchObject({ uid: blocked.metadata.uid })
-        expect(blockedAfter.metadata.deletionTimestamp).toBeUndefined()
-        expect(result).toMatchObject({ outcome: 'finished', failed: [], blocked: [] })
-        await cluster.podsRun('db', SURVIVING_ROOM)
-        await cluster.podsRun('web', SURVIVING_ROOM, 2)
-        await cluster.podsRun('stale', SURVIVING_ROOM)
-      })
+  test('control-plane-rolled-back-workloads: restored pods are deleted or protected again, and all restart elsewhere', async ({
+    observed: { result, blocked, blockedAfter },
+    cluster,
+  }) => {
+    expect(blockedAfter.metadata).toMatchObject({ uid: blocked.metadata.uid })
+    expect(blockedAfter.metadata.deletionTimestamp).toBeUndefined()
+    expect(result).toMatchObject({ outcome: 'finished', failed: [], blocked: [] })
+    await cluster.podsRun('db', SURVIVING_ROOM)
+    await cluster.podsRun('web', SURVIVING_ROOM, 2)
+    await cluster.podsRun('stale', SURVIVING_ROOM)
+  })
 })

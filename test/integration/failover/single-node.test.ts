@@ -21,7 +21,6 @@ interface Observed extends ObservedFailover {
   readonly nodeBack: AnyObject
 }
 
-
 const ourKeys = ({ spec }: AnyObject): readonly string[] =>
   ((spec as { taints?: readonly { key: string }[] }).taints ?? [])
     .map(({ key }) => key)
@@ -74,29 +73,32 @@ async function setup(cluster: Cluster): Promise<Observed> {
   return { ...started, lost, mate, fence, nodes, matesBefore, matesAfter, movedTo, back, nodeBack }
 }
 
-
-
 describe('the loss of a single node', () => {
   const test = sharedCluster('single-node', setup)
 
-test('single-node-same-path: the node is tainted, its workloads restart elsewhere, and the Fence finishes', ({ observed: { result, fence, lost, movedTo, nodes }, cluster }) => {
-        expect(result).toMatchObject({ outcome: 'finished', running: [`${cluster.namespace}/lost-vm`] })
-        expect(fence.spec.nodes).toEqual([lost])
-        expect(fence.status).toMatchObject({ phase: 'Finished', nodes: [{ name: lost, fenced: true, outOfService: true }] })
-        expect(movedTo).not.toContain(lost)
-        const node = nodes.get(lost)
-        expect(node && ourKeys(node).toSorted()).toEqual(['node.kubernetes.io/out-of-service', 'roomfence.io/fenced'])
-      })
+  test('single-node-same-path: the node is tainted, its workloads restart elsewhere, and the Fence finishes', ({
+    observed: { result, fence, lost, movedTo, nodes },
+    cluster,
+  }) => {
+    expect(result).toMatchObject({ outcome: 'finished', running: [`${cluster.namespace}/lost-vm`] })
+    expect(fence.spec.nodes).toEqual([lost])
+    expect(fence.status).toMatchObject({ phase: 'Finished', nodes: [{ name: lost, fenced: true, outOfService: true }] })
+    expect(movedTo).not.toContain(lost)
+    const node = nodes.get(lost)
+    expect(node && ourKeys(node).toSorted()).toEqual(['node.kubernetes.io/out-of-service', 'roomfence.io/fenced'])
+  })
 
-test('single-node-room-mates-untouched: the other nodes of its room are not changed', ({ observed: { nodes, lost, mate, matesBefore, matesAfter, writes } }) => {
-        for (const [name, node] of nodes) if (name !== lost) expect(ourKeys(node)).toEqual([])
-        for (const [name, uid] of matesBefore) expect(matesAfter.get(name)).toBe(uid)
-        expect(matesBefore.size).toBeGreaterThan(1)
-        expect(writes.filter(({ path }) => path === `/api/v1/nodes/${mate}`)).toEqual([])
-      })
+  test('single-node-room-mates-untouched: the other nodes of its room are not changed', ({
+    observed: { nodes, lost, mate, matesBefore, matesAfter, writes },
+  }) => {
+    for (const [name, node] of nodes) if (name !== lost) expect(ourKeys(node)).toEqual([])
+    for (const [name, uid] of matesBefore) expect(matesAfter.get(name)).toBe(uid)
+    expect(matesBefore.size).toBeGreaterThan(1)
+    expect(writes.filter(({ path }) => path === `/api/v1/nodes/${mate}`)).toEqual([])
+  })
 
-test('unfence-of-one-node: an un-fence of the node removes our taints', ({ observed: { back, nodeBack } }) => {
-        expect(back.outcome).toBe('unfenced')
-        expect(ourKeys(nodeBack)).toEqual([])
-      })
+  test('unfence-of-one-node: an un-fence of the node removes our taints', ({ observed: { back, nodeBack } }) => {
+    expect(back.outcome).toBe('unfenced')
+    expect(ourKeys(nodeBack)).toEqual([])
+  })
 })

@@ -8,12 +8,17 @@ import { SURVIVING_ROOM } from './harness/backend.ts'
 import { type Cluster, test } from './harness/cluster.ts'
 import { runVms } from './harness/objects.ts'
 
-
 const onlyDrbd: Proofs = {
   node: () => ({ isProved: false, reason: 'its watchdog has not fired yet', readyInMs: 40_000 }),
   workload: () => ({ isProved: true, proof: { kind: 'storage' } }),
 }
-const calls = ({ client }: Cluster) => ({ client, config: testConfig, clock: testClock, fence: roomB, signal: new AbortController().signal })
+const calls = ({ client }: Cluster) => ({
+  client,
+  config: testConfig,
+  clock: testClock,
+  fence: roomB,
+  signal: new AbortController().signal,
+})
 
 test('a VM with a ReadWriteOnce disk restarts while a pod with an NFS volume keeps its node in service', async ({ cluster }) => {
   await runVms(cluster, { name: 'db', disk: 'ReadWriteOnce' })
@@ -39,6 +44,7 @@ test('an expired Lease is released only in the version that was observed', async
     metadata: { namespace: lease.namespace, name: lease.name },
     spec: { holderIdentity: lease.holder },
   })
-  const release = async (resourceVersion = '') => executeStep({ kind: 'release-lease', key: '', why: '', lease, resourceVersion }, calls(cluster))
+  const release = async (resourceVersion = '') =>
+    executeStep({ kind: 'release-lease', key: '', why: '', lease, resourceVersion }, calls(cluster))
   expect([await release('0'), await release(metadata.resourceVersion)]).toEqual(['replaced', 'done'])
 })

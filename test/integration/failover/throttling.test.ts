@@ -63,30 +63,33 @@ async function setup(cluster: Cluster): Promise<Pressed> {
   return { ...observed, deletes: proxy.requests.filter(isDelete), calls, refusedAtMs, resumedAtMs }
 }
 
-
-
 describe('an API server that throttles', () => {
   const test = sharedCluster('pressure', setup)
 
-test('order-retry-after-honoured: after a 429, no call starts until Retry-After has passed', async ({ observed: { deletes, events, result, refusedAtMs, resumedAtMs }, cluster }) => {
-        const refused = deletes.findIndex(({ status }) => status === 429)
-        expect(refused).toBeGreaterThan(-1)
-        expect(result.outcome).toBe('finished')
-        expect(events).toContainEqual(expect.objectContaining({ kind: 'api-unavailable', retryInMs: 1_000 }))
-        expect(resumedAtMs).toBeLessThan(Infinity)
-        expect(resumedAtMs - refusedAtMs).toBeGreaterThan(990)
-        await cluster.podsRun('web', SURVIVING_ROOM, REPLICAS)
-      })
+  test('order-retry-after-honoured: after a 429, no call starts until Retry-After has passed', async ({
+    observed: { deletes, events, result, refusedAtMs, resumedAtMs },
+    cluster,
+  }) => {
+    const refused = deletes.findIndex(({ status }) => status === 429)
+    expect(refused).toBeGreaterThan(-1)
+    expect(result.outcome).toBe('finished')
+    expect(events).toContainEqual(expect.objectContaining({ kind: 'api-unavailable', retryInMs: 1_000 }))
+    expect(resumedAtMs).toBeLessThan(Infinity)
+    expect(resumedAtMs - refusedAtMs).toBeGreaterThan(990)
+    await cluster.podsRun('web', SURVIVING_ROOM, REPLICAS)
+  })
 
-test('order-concurrency-bounded-and-halved: the number of concurrent calls is bounded, and a 429 halves it', ({ observed: { calls, resumedAtMs } }) => {
-        const inFlightAt = (atMs: number): number => calls.filter((call) => call.startedAtMs <= atMs && atMs < call.endedAtMs).length
-        const before = Math.max(...calls.map(({ startedAtMs }) => inFlightAt(startedAtMs)))
-        // Each success raises the limit again, so count only the calls that start before the first answer.
-        const later = calls.filter(({ startedAtMs }) => startedAtMs >= resumedAtMs)
-        const after = later.filter(({ startedAtMs }) => later.every(({ endedAtMs }) => startedAtMs < endedAtMs)).length
-        expect(before).toBeGreaterThan(4)
-        expect(before).toBeLessThanOrEqual(12)
-        expect(after).toBeGreaterThan(0)
-        expect(after).toBeLessThanOrEqual(before / 2)
-      })
+  test('order-concurrency-bounded-and-halved: the number of concurrent calls is bounded, and a 429 halves it', ({
+    observed: { calls, resumedAtMs },
+  }) => {
+    const inFlightAt = (atMs: number): number => calls.filter((call) => call.startedAtMs <= atMs && atMs < call.endedAtMs).length
+    const before = Math.max(...calls.map(({ startedAtMs }) => inFlightAt(startedAtMs)))
+    // Each success raises the limit again, so count only the calls that start before the first answer.
+    const later = calls.filter(({ startedAtMs }) => startedAtMs >= resumedAtMs)
+    const after = later.filter(({ startedAtMs }) => later.every(({ endedAtMs }) => startedAtMs < endedAtMs)).length
+    expect(before).toBeGreaterThan(4)
+    expect(before).toBeLessThanOrEqual(12)
+    expect(after).toBeGreaterThan(0)
+    expect(after).toBeLessThanOrEqual(before / 2)
+  })
 })

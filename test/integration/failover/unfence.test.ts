@@ -7,7 +7,6 @@ import { SURVIVING_ROOM } from './harness/backend.ts'
 import { type Cluster, test } from './harness/cluster.ts'
 import { nodesReady, runVms, staleVolume } from './harness/objects.ts'
 
-
 const nodeOf = ({ standIns }: Cluster, name: string) => nodeView(standIns.store.get('nodes', undefined, name))
 const ourTaints = (cluster: Cluster, name: string) => nodeOf(cluster, name).taints.filter(isOurs)
 
@@ -22,7 +21,10 @@ async function failOverAndReturn(cluster: Cluster): Promise<void> {
 describe('un-fencing a room', () => {
   test('removes the taints of the other nodes while the write to one Node is retried', async ({ cluster }) => {
     await failOverAndReturn(cluster)
-    cluster.standIns.server.faults.set({ answer: { status: 500 }, appliesTo: ({ method, path }) => method === 'PATCH' && path.endsWith('/nodes/b1') })
+    cluster.standIns.server.faults.set({
+      answer: { status: 500 },
+      appliesTo: ({ method, path }) => method === 'PATCH' && path.endsWith('/nodes/b1'),
+    })
     const result = cluster.unfence(roomB)
     await cluster.until('the other one has none', () => ourTaints(cluster, 'b2').length === 0)
     expect(ourTaints(cluster, 'b1')).toHaveLength(2)
@@ -44,7 +46,8 @@ describe('un-fencing a room', () => {
     const { failover, events, done } = cluster.failover({ committed: roomB, dataGate: staleVolume('kept') })
     await cluster.vmiRuns('one', SURVIVING_ROOM)
     await cluster.until('the other VM is held', () => events.some(({ kind }) => kind === 'blocked'))
-    const attachmentsOf = () => cluster.standIns.store.list('volumeattachments').filter(({ spec }) => (spec as { nodeName: string }).nodeName === 'b1')
+    const attachmentsOf = () =>
+      cluster.standIns.store.list('volumeattachments').filter(({ spec }) => (spec as { nodeName: string }).nodeName === 'b1')
     await cluster.until('only the attachment of the held one is left', () => attachmentsOf().length === 1)
     failover.stop()
     await done

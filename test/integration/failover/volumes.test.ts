@@ -117,42 +117,49 @@ async function setup(cluster: Cluster): Promise<Observed> {
   return { ...started, result, seen, late, hasRunWhileKept: hasRunWhileKept, lateEvents, end: await statusNow(), deletedByUs, asked }
 }
 
-
-
 describe('the volumes of a lost room', () => {
   const test = sharedCluster('volumes', setup)
 
-test('attachments-watched-until-gone: the failover finishes only when all attachments are gone, and detaches none itself', ({ observed: { seen, late, end, result, deletedByUs }, cluster }) => {
-        expect([...seen.keys()]).toEqual(expect.arrayContaining([`${cluster.namespace}/disk-kept-0`, `${cluster.namespace}/shared`]))
-        expect(late.phase).toMatch(/^(?:Waiting|NeedsOperator)$/)
-        expect(result.outcome).toBe('finished')
-        expect(end).toMatchObject({ phase: 'Finished', volumeAttachments: [], stuck: [] })
-        expect(deletedByUs).toEqual([])
-      })
+  test('attachments-watched-until-gone: the failover finishes only when all attachments are gone, and detaches none itself', ({
+    observed: { seen, late, end, result, deletedByUs },
+    cluster,
+  }) => {
+    expect([...seen.keys()]).toEqual(expect.arrayContaining([`${cluster.namespace}/disk-kept-0`, `${cluster.namespace}/shared`]))
+    expect(late.phase).toMatch(/^(?:Waiting|NeedsOperator)$/)
+    expect(result.outcome).toBe('finished')
+    expect(end).toMatchObject({ phase: 'Finished', volumeAttachments: [], stuck: [] })
+    expect(deletedByUs).toEqual([])
+  })
 
-test('attachment-past-its-deadline-is-reported: a late attachment is reported with its finalizers', ({ observed: { late, events, lateEvents, seen }, cluster }) => {
-        const [kept] = late.volumeAttachments
-        expect(kept).toMatchObject({ claim: `${cluster.namespace}/disk-kept-0`, isLate: true })
-        expect(kept?.reason).toContain(KEEPER)
-        expect(late.stuck.filter((text) => text.includes(kept?.name ?? '?') && text.includes(KEEPER))).toHaveLength(1)
-        expect(events.filter((event) => event.kind === 'volume-attachment-stuck').map(({ volumeAttachment }) => volumeAttachment)).toEqual([
-          kept?.name,
-        ])
-        expect(lateEvents.some(({ note = '' }) => note.includes(kept?.name ?? '?') && note.includes(KEEPER))).toBe(true)
-        expect(seen.get(`${cluster.namespace}/shared`)?.isLate).toBe(false)
-      })
+  test('attachment-past-its-deadline-is-reported: a late attachment is reported with its finalizers', ({
+    observed: { late, events, lateEvents, seen },
+    cluster,
+  }) => {
+    const [kept] = late.volumeAttachments
+    expect(kept).toMatchObject({ claim: `${cluster.namespace}/disk-kept-0`, isLate: true })
+    expect(kept?.reason).toContain(KEEPER)
+    expect(late.stuck.filter((text) => text.includes(kept?.name ?? '?') && text.includes(KEEPER))).toHaveLength(1)
+    expect(events.filter((event) => event.kind === 'volume-attachment-stuck').map(({ volumeAttachment }) => volumeAttachment)).toEqual([
+      kept?.name,
+    ])
+    expect(lateEvents.some(({ note = '' }) => note.includes(kept?.name ?? '?') && note.includes(KEEPER))).toBe(true)
+    expect(seen.get(`${cluster.namespace}/shared`)?.isLate).toBe(false)
+  })
 
-test('access-modes-distinguished: only a ReadWriteOnce attachment blocks its new pod', ({ observed: { seen, hasRunWhileKept, late }, cluster }) => {
-        expect(seen.get(`${cluster.namespace}/disk-kept-0`)).toMatchObject({ accessModes: ['ReadWriteOnce'], blocks: true })
-        expect(seen.get(`${cluster.namespace}/shared`)).toMatchObject({ accessModes: ['ReadWriteMany'], blocks: false })
-        expect(hasRunWhileKept).toBe(false)
-        expect(late.stuck[0]).toMatch(/ReadWriteOnce: no other node can attach the volume/)
-      })
+  test('access-modes-distinguished: only a ReadWriteOnce attachment blocks its new pod', ({
+    observed: { seen, hasRunWhileKept, late },
+    cluster,
+  }) => {
+    expect(seen.get(`${cluster.namespace}/disk-kept-0`)).toMatchObject({ accessModes: ['ReadWriteOnce'], blocks: true })
+    expect(seen.get(`${cluster.namespace}/shared`)).toMatchObject({ accessModes: ['ReadWriteMany'], blocks: false })
+    expect(hasRunWhileKept).toBe(false)
+    expect(late.stuck[0]).toMatch(/ReadWriteOnce: no other node can attach the volume/)
+  })
 
-test('claim-made-again: the proof and the data gate use the current volume of a recreated claim', ({ observed: { asked } }) => {
-        for (const resources of [asked.proofs, asked.gate]) {
-          expect(resources).toContain('vol-renewed')
-          expect(resources).not.toContain('vol-renewed-before')
-        }
-      })
+  test('claim-made-again: the proof and the data gate use the current volume of a recreated claim', ({ observed: { asked } }) => {
+    for (const resources of [asked.proofs, asked.gate]) {
+      expect(resources).toContain('vol-renewed')
+      expect(resources).not.toContain('vol-renewed-before')
+    }
+  })
 })

@@ -60,7 +60,7 @@ async function loseRoom(named: Readonly<Record<string, readonly string[]>> = cli
   return state
 }
 
-test('a VM starts elsewhere once its storage refuses its node, which stays in service; with the un-fence the storage is open again', async () => {
+test('a VM restarts once its storage blocks its node, which stays in service, and the un-fence lifts the block', async () => {
   const { durable } = await loseRoom()
   await eventually('it runs in room a', () => vmOn() === 'a1')
   expect([...storage.refused]).toEqual(['192.0.2.11/32'])
@@ -94,7 +94,7 @@ test('a VM starts elsewhere once its storage refuses its node, which stays in se
   expect(storage.fences()).toEqual([])
 })
 
-test('nothing is closed, and nothing starts elsewhere, when the driver names no address of the node', async () => {
+test('nothing is blocked or restarted if the driver names no address of the node', async () => {
   const { b1: _, ...others } = clients
   await loseRoom(others)
   await eventually('the Fence says why', () => waitingFor().includes(`${CSI_DRIVER} has reported no address for b1`))

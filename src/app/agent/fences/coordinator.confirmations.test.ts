@@ -28,7 +28,7 @@ function survivor(node: string, membership = fencing(first, 'b1', 'b2')) {
 
 const deaths = [{ node: nodeId('b1'), epoch: fencing(first, 'b1', 'b2').epoch, by: 'ada' }]
 
-test('it is said to the survivors alone, and again while the fence stands', () => {
+test('a confirmation is sent only to the survivors, and is repeated while the fence lasts', () => {
   const { made, sent, clock, passing } = survivor('a2')
   passing.review()
   expect(sent).toEqual([])
@@ -41,7 +41,7 @@ test('it is said to the survivors alone, and again while the fence stands', () =
   expect(sent).toHaveLength(2)
 })
 
-test('who hears it has the proof, and passes it on: whoever was given it first may be gone', () => {
+test('an agent that receives a confirmation has the proof, and forwards it', () => {
   const { sent, passing, by } = survivor('a2')
   passing.onMessage(nodeId('a9'), { kind: 'confirmations', deaths })
   expect([by('b1'), by('b2')]).toEqual(['ada', undefined])
@@ -49,7 +49,7 @@ test('who hears it has the proof, and passes it on: whoever was given it first m
   expect(sent).toEqual([{ to: 'a1', message: { kind: 'confirmations', deaths } }])
 })
 
-test('it is nothing for a node that is heard, for one that is not fenced, nor for a later fence', () => {
+test('a confirmation is ignored for a node that is alive, is not fenced, or has a later fence', () => {
   const alive = survivor('a1')
   alive.made.hear('b1', heartbeat(first), LATER - 100)
   const free = survivor('a1', first)

@@ -34,7 +34,7 @@ function startCoordinator(membership = fencing(first, 'b1', 'b2'), isReviewed = 
   return made.state
 }
 
-test('executes it again when the API server was set back to before it, and not when the node was un-fenced', async () => {
+test('a fence is executed again after a rollback of the API server, but not after an un-fence', async () => {
   bed = await createFailoverBed()
   const snapshot = bed.server.faults.snapshot()
   startCoordinator()
@@ -82,7 +82,7 @@ const isLookedAt = async (): Promise<void> => {
   await eventually('it is answered', () => answerOn('b2') !== undefined)
 }
 
-test('Nodes are not read again and again while they are fenced', async () => {
+test('fenced Nodes are not polled', async () => {
   bed = await createFailoverBed()
   startCoordinator()
   await completed()
@@ -92,7 +92,7 @@ test('Nodes are not read again and again while they are fenced', async () => {
   expect(reads).toBe(0)
 })
 
-test('hears what is asked on the other nodes when one of them was deleted', async () => {
+test('requests on other nodes are handled after one Node was deleted', async () => {
   bed = await createFailoverBed()
   startCoordinator()
   await completed()
@@ -126,7 +126,7 @@ test.each([
   expect(replies).toBe(0)
 })
 
-test('an un-fence of another fence gets its reply where it stands', async () => {
+test('an un-fence request for another fence is answered on its Node', async () => {
   bed = await createFailoverBed()
   startCoordinator()
   await completed()
@@ -135,7 +135,7 @@ test('an un-fence of another fence gets its reply where it stands', async () => 
   expect(answerOn('b2')).toContain('node b2 roomfence.io/unfence=fence-1,YOUR-NAME')
 })
 
-test('a node that cannot be replied to keeps nobody else from being heard', async () => {
+test('a failed reply does not block the requests of other nodes', async () => {
   bed = await createFailoverBed()
   startCoordinator()
   await completed()
@@ -146,7 +146,7 @@ test('a node that cannot be replied to keeps nobody else from being heard', asyn
   expect(answerOn('b1')).toBeUndefined()
 })
 
-test('takes away the taints of a fence that is over, whoever left them, and leaves those of one that it does not know', async () => {
+test('the taints of an ended fence are removed, and those of an unknown fence are kept', async () => {
   bed = await createFailoverBed()
   const state = startCoordinator()
   await completed()
@@ -169,7 +169,7 @@ test('takes away the taints of a fence that is over, whoever left them, and leav
   expect(isFenced('b1')).toBe(true)
 })
 
-test('is taken up again when the API server was away: it may have been set back into the middle of it', async () => {
+test('a finished fence is executed again after an outage of the API server', async () => {
   bed = await createFailoverBed()
   const state = startCoordinator()
   await completed()
@@ -187,7 +187,7 @@ const learn = (state: State, membership: Membership): void => {
   coordinator.onLearned(membership, before)
 }
 
-test('a fence is executed when it is learned, and its un-fence ends it, though nobody reviews', async () => {
+test('a fence starts when it is learned, and its un-fence ends it, without a periodic review', async () => {
   bed = await createFailoverBed()
   const state = startCoordinator(first, false)
   learn(state, fencing(first, 'b1', 'b2'))
@@ -209,7 +209,7 @@ test('a fence that is learned while the state is being written is executed once 
   expect(coordinator.failovers.underWay()).toEqual(['fence-1'])
 })
 
-test('a fence that is under way goes on while the state is being written, and lists nothing anew', async () => {
+test('a running failover continues during a save, without listing again', async () => {
   bed = await createFailoverBed()
   const state = startCoordinator(fencing(first, 'b1', 'b2'), false)
   let reads = 0
@@ -224,7 +224,7 @@ test('a fence that is under way goes on while the state is being written, and li
   expect(reads).toBe(2)
 })
 
-test('an un-fence that this agent has written on the Node is looked for at once', async () => {
+test('an un-fence request that this agent has written is handled at once', async () => {
   bed = await createFailoverBed()
   startCoordinator(fencing(first, 'b1', 'b2'), false)
   coordinator.review()

@@ -9,12 +9,12 @@ const alone = fencing(first, 'b1')
 /** With single nodes left to others. */
 const executed = (membership: Membership): readonly number[] => [...fencingEpochs(membership, 'off')]
 
-test('taints and pods of a node that is lost alone are left to others where the configuration says so', () => {
+test('with singleNodes off, a single lost node is not executed', () => {
   expect(executed(alone)).toEqual([])
   expect([...fencingEpochs(alone, 'on')]).toEqual([alone.epoch])
 })
 
-test('a room is not left to them, whole at once or node by node', () => {
+test('a lost room is executed, whether it was fenced at once or node by node', () => {
   const whole = fencing(first, 'b1', 'b2')
   expect(executed(whole)).toEqual([whole.epoch])
   const after = fencing(alone, 'b2')
@@ -22,7 +22,7 @@ test('a room is not left to them, whole at once or node by node', () => {
   expect(executed(unfencing(after, 'b2'))).toEqual([])
 })
 
-test('who went by its own will is not left to them: nobody else knows of that', () => {
+test('a node that consented to its fence is executed', () => {
   const consenting = nextEpoch(first, {
     members: withStanding(first, [b1], 'fenced'),
     consented: [b1],
@@ -31,7 +31,7 @@ test('who went by its own will is not left to them: nobody else knows of that', 
   expect(executed(consenting)).toEqual([consenting.epoch])
 })
 
-test('a fence of a whole room stays ours when some of its nodes are back', () => {
+test('the fence of a room is still executed after some of its nodes have returned', () => {
   const lost = fencing(first, 'b1', 'b2')
   for (const membership of [lost, unfencing(lost, 'b2')]) expect([...fencingEpochs(membership, 'off')]).toEqual([lost.epoch])
 })

@@ -7,7 +7,7 @@ import { showFences } from './failovers.ts'
 const recordedNode = { name: 'b1', uid: '', bootId: '', fenced: true, outOfService: true, proof: '', waitingFor: '' } as const
 const attachment = { name: 'va', node: 'b1', persistentVolume: 'pv', claim: '', accessModes: [], reason: '' }
 
-test('the gauges of blocked and unplaced workloads and of late attachments follow the fences that are executed, down to zero again', async () => {
+test('the gauges of blocked, unplaced and late objects follow the running fences, and return to zero', async () => {
   const metrics = createMetrics()
   const values = async (name: string) =>
     ((await metrics.registry.getSingleMetric(name)?.get())?.values ?? []).map(({ labels, value }) => ({ ...labels, value }))

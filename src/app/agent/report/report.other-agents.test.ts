@@ -39,6 +39,6 @@ test('reads the version and the end of the rollback window that an agent publish
   ])
 })
 
-test('knows no agent while the Nodes cannot be read', async () => {
+test('lists no agent while the Nodes cannot be read', async () => {
   expect(await readerOf(async () => Promise.reject(new Error('timed out')))()).toEqual([])
 })

@@ -28,7 +28,7 @@ describe('a refusal', () => {
     expect(refusalReason(forbidden(text))).toBe('the ServiceAccount lacks a rule: apiGroups: [""], resources: ["pods"], verbs: [delete]')
   })
 
-  test('by an admission webhook keeps the text of the webhook: no rule is missing', () => {
+  test('by an admission webhook keeps its message', () => {
     const text = 'admission webhook "guard.example.org" denied the request: not on Fridays'
     expect(refusalReason(forbidden(text))).toBe(text)
   })

@@ -28,7 +28,7 @@ it.each([
   expect(areOverlapping(other, one)).toBe(isSo)
 })
 
-it('addresses are those that the driver names, and stay known when its objects are gone', () => {
+it('the addresses come from the driver, and are remembered after its objects are gone', () => {
   const known = knownOf(['b1', '192.0.2.1/32'], ['b1', '198.51.100.1/32'], ['b2'])
   noteClients(known, [])
   expect(addressesOf(known, DRIVER, 'b1')).toEqual({ isNamed: true, cidrs: ['192.0.2.1/32', '198.51.100.1/32'] })
@@ -38,7 +38,7 @@ it('addresses are those that the driver names, and stay known when its objects a
   expect(addressesOf(known, DRIVER, 'b1')).toMatchObject({ cidrs: ['192.0.2.9/32'] })
 })
 
-it('an address that a survivor has, too, or that is none, is not fenced', () => {
+it('an invalid address, or one that a survivor shares, is not fenced', () => {
   expect(addressesOf(knownOf(['a1', '192.0.2.0/24'], ['b1', '192.0.2.1/32']), DRIVER, 'b1')).toMatchObject({
     reason: `${DRIVER} reports the same address for b1 and a1`,
   })

@@ -27,7 +27,7 @@ const judged = (own: NetworkFence, ...others: readonly NetworkFence[]): string |
   return answer.isProved ? undefined : answer.reason
 }
 
-it('what is made says for whom, and is read back so', () => {
+it('a NetworkFence records the node for which it was created', () => {
   expect(networkFenceOf(made)).toMatchObject({
     name: 'fence-7-test.b1.rbd.csi.example.com',
     wanted: 'Fenced',
@@ -36,7 +36,7 @@ it('what is made says for whom, and is read back so', () => {
   })
 })
 
-it('only a success of fencing counts', () => {
+it('only a successful fence operation counts', () => {
   expect(judged(fence())).toBeUndefined()
   expect(judged(fence({ message: 'unfencing operation successful' }))).toContain('unfencing')
   expect(judged(fence({ result: '', message: '' }))).toContain('has not answered yet')
@@ -48,7 +48,7 @@ it('only a success of fencing counts', () => {
   expect(isOpenAgain(fence({ wanted: 'Unfenced', message: 'unfencing operation successful' }))).toBe(true)
 })
 
-it('another one that opens the storage to the same address undoes it', () => {
+it('another NetworkFence that unblocks the same address cancels it', () => {
   const other = fence({ name: 'before', wanted: 'Unfenced', cidrs: ['192.0.2.0/24'] })
   expect(judged(fence(), other)).toContain('before unblocks the same address')
   expect(whyNotYet(['192.0.2.1/32'], [other])).toContain('before unblocks')
@@ -56,7 +56,7 @@ it('another one that opens the storage to the same address undoes it', () => {
   expect(judged(fence(), { ...other, wanted: 'Fenced' })).toBeUndefined()
 })
 
-it('one of somebody else that is taken back undoes it, also when nobody saw more than that it is gone', () => {
+it('a foreign NetworkFence that is lifted or deleted cancels it', () => {
   const rooks = fence({ name: 'b1', uid: 'rook', ofNode: undefined })
   expect(newBeside(fence(), [fence(), rooks])).toEqual(['rook'])
   const own = fence({ beside: ['rook'] })
@@ -68,7 +68,7 @@ it('one of somebody else that is taken back undoes it, also when nobody saw more
   expect(newBeside(own, [rooks, { ...rooks, uid: 'far', cidrs: ['198.51.100.1/32'] }, { ...own, uid: 'ours' }])).toEqual([])
 })
 
-it('clients are those that the plugin on the node names for the configured class', () => {
+it('the clients come from the plugin on the node, for the configured class', () => {
   const clientsOf = driverClientsIn({ [DRIVER]: 'rbd' })
   const details = [{ id: 'x', cidrs: ['192.0.2.1/32'] }]
   const status = (networkFenceClassName: string, field = 'ClientDetails') => ({

@@ -31,7 +31,7 @@ describe('a node that was un-fenced', () => {
     expect(isUnfencedSince({ 'roomfence.io/unfenced-epoch': 'soon' }, fence(7))).toBe(false)
   })
 
-  test('counts by the epochs of its own cluster: a new installation begins at 0 again', () => {
+  test('is judged only by the epochs of the same cluster id', () => {
     const left = { 'roomfence.io/unfenced-epoch': '57', 'roomfence.io/unfenced-cluster': 'the one before' }
     expect(isUnfencedSince(left, fence(7))).toBe(false)
     expect(isUnfencedSince({ ...left, 'roomfence.io/unfenced-cluster': 'test' }, fence(7))).toBe(true)
@@ -39,7 +39,7 @@ describe('a node that was un-fenced', () => {
 })
 
 describe('our taints on a node', () => {
-  test('are added and removed without losing one of others, and no two have the same key and effect', () => {
+  test('are added and removed without losing a foreign taint or creating a duplicate', () => {
     fc.assert(
       fc.property(
         fc.uniqueArray(anyTaint, { selector: ({ key, effect }) => `${key} ${effect}` }),
@@ -56,13 +56,13 @@ describe('our taints on a node', () => {
     )
   })
 
-  test('leave an out-of-service taint of someone else as it is', () => {
+  test('do not replace a foreign out-of-service taint', () => {
     const theirs = { key: outOfServiceTaint.key, value: 'nodeshutdown', effect: 'NoSchedule' }
     expect(withTaint([theirs], outOfServiceTaint)).toEqual([theirs])
     expect(withoutOurs([theirs])).toEqual([theirs])
   })
 
-  test('carry the effect NoSchedule only: with NoExecute Kubernetes deletes by name, replacements included', () => {
+  test('have only the effect NoSchedule, because NoExecute would also evict replacements', () => {
     expect([fencedTaint(7).effect, outOfServiceTaint.effect]).toEqual(['NoSchedule', 'NoSchedule'])
   })
 })
@@ -73,7 +73,7 @@ describe('a fence that was executed', () => {
     annotations: unfencedIn === undefined ? {} : { 'roomfence.io/unfenced-epoch': String(unfencedIn) },
   })
 
-  test('is lost where a node is in service again, though it has the other taint', () => {
+  test('is lost if a node lacks its out-of-service taint', () => {
     expect(isFenceLost(node([fencedTaint(7)]), fence(7), true)).toBe(true)
     expect(isFenceLost(node([fencedTaint(7), outOfServiceTaint]), fence(7), true)).toBe(false)
     expect(isFenceLost(node([fencedTaint(7)], 8), fence(7), true)).toBe(false)
@@ -86,7 +86,7 @@ describe('a fence that was executed', () => {
     expect(isFenceLost(node([], 6), fence(7))).toBe(true)
   })
 
-  test('is not lost where its taint is, or that of a later one, or where the node was un-fenced since', () => {
+  test('is not lost if the node has its taint or a later one, or was un-fenced since', () => {
     expect(isFenceLost(node([fencedTaint(7)]), fence(7))).toBe(false)
     expect(isFenceLost(node([fencedTaint(9)]), fence(7))).toBe(false)
     expect(isFenceLost(node([], 8), fence(7))).toBe(false)
@@ -101,7 +101,7 @@ describe('immunity to eviction', () => {
     unlimited('node.kubernetes.io/out-of-service'),
   ]
 
-  test('takes the time limit off the defaults, because the shortest matching toleration counts', () => {
+  test('removes the time limit of the default tolerations, because the shortest one counts', () => {
     const defaults = forGood.map((toleration) => ({ ...toleration, tolerationSeconds: 300 }))
     expect(immuneTolerations([{ key: 'other', operator: 'Exists', tolerationSeconds: 5 }, ...defaults])).toEqual([
       { key: 'other', operator: 'Exists', tolerationSeconds: 5 },
@@ -110,7 +110,7 @@ describe('immunity to eviction', () => {
     expect(immuneTolerations([{ operator: 'Exists', tolerationSeconds: 5 }])).toEqual([{ operator: 'Exists' }])
   })
 
-  test('adds what is missing and changes nothing twice', () => {
+  test('adds the missing tolerations, and is idempotent', () => {
     expect(immuneTolerations([])).toEqual(forGood)
     expect(immuneTolerations(forGood)).toBeUndefined()
     expect(immuneTolerations([{ operator: 'Exists' }])).toBeUndefined()

@@ -63,13 +63,13 @@ describe('a VolumeAttachment of a fenced node', () => {
     expect(planFailover(some).status.volumeAttachments).toMatchObject([{ accessModes: [accessMode], blocks }])
   })
 
-  test('of an unknown volume is taken for one that only one node may have', () => {
+  test('of an unknown volume counts as single-node', () => {
     expect(planFailover(inputOf({ volumeAttachments: [attachmentOf('pv-lost')] })).status.volumeAttachments).toMatchObject([
       { claim: '', accessModes: [], blocks: true },
     ])
   })
 
-  test('has time only from when its node is out of service: nobody detaches before', () => {
+  test('starts its deadline only when its node is out of service', () => {
     const held = { ...inputOf({ volumeAttachments: [attachmentOf('pv-lost')] }, false), proofs: exampleInput().proofs }
     const plan = planFailover(aged(held, 'attachment va-pv-lost'))
     expect(plan.status.stuck).toEqual([])
@@ -78,7 +78,7 @@ describe('a VolumeAttachment of a fenced node', () => {
     ])
   })
 
-  test('is left out where its pod is to stay', () => {
+  test('is not listed if its pod must stay', () => {
     const volumes = volumesOf(['one', 'ReadWriteOnce'])
     const held = inputOf({ pods: [exampleLauncher('one')], volumes, volumeAttachments: [attachmentOf('pv-one')] })
     const plan = planFailover({ ...held, dataGate: () => ({ isOpen: false, reason: 'stale' }) })

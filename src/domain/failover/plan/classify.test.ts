@@ -36,17 +36,17 @@ describe('a privileged pod with the devices of its node', () => {
   const devices = [{ name: 'host-dev', hostPath: { path: '/dev' } }]
   const proved: ProofAnswer = { isProved: true, proof: { kind: 'killed' } }
 
-  test('may serve storage, so it is cleared on a proof of its node only', () => {
+  test('may serve storage, so it needs the proof of its node', () => {
     expect(deleted(planned(devices, { privileged: true }, never))).toEqual([])
     expect(deleted(planned(devices, { privileged: true }, proved))).toEqual(['share-manager'])
   })
 
-  test('is not meant where it has other folders, or is not privileged', () => {
+  test('needs no proof if it mounts other folders, or is not privileged', () => {
     expect(deleted(planned([{ name: 'logs', hostPath: { path: '/devel' } }], { privileged: true }, never))).toEqual(['share-manager'])
     expect(deleted(planned(devices, {}, never))).toEqual(['share-manager'])
   })
 
-  test("is never deleted where it is Longhorn's instance manager: that would be the end of its replicas", () => {
+  test("is never deleted if it is Longhorn's instance manager, which would lose its replicas", () => {
     const plan = planned(devices, { privileged: true }, proved, 'InstanceManager', { 'longhorn.io/component': 'instance-manager' })
     expect(deleted(plan)).toEqual([])
     // Nor by Kubernetes, when the node is put out of service.
@@ -55,7 +55,7 @@ describe('a privileged pod with the devices of its node', () => {
     expect(deleted(moved)).toEqual(['share-manager'])
   })
 
-  test('keeps no node in service where it belongs to its node', () => {
+  test('does not keep its node in service if it belongs to that node', () => {
     const { status } = planned(devices, { privileged: true }, never, 'DaemonSet')
     expect(JSON.stringify(status)).not.toContain('serve storage')
   })
@@ -74,7 +74,7 @@ describe('a VM whose template carries a control label', () => {
       ...more,
     })
 
-  test('is cleared on a proof only, though it has no disk', () => {
+  test('needs a proof, even without a disk', () => {
     const unproved = planFailover(diskless({ proofs: { node: () => never, workload: () => never } }))
     expect(deleted(unproved)).toEqual([])
     expect(unproved.status.workloads).toMatchObject([
@@ -82,7 +82,7 @@ describe('a VM whose template carries a control label', () => {
     ])
   })
 
-  test('is recorded, followed and, of strategy Manual, started again', () => {
+  test('is recorded and followed, and is started again if it is Manual', () => {
     const input = diskless()
     const ordered = planFailover(input)
     expect(deleted(ordered)).toEqual(['launcher-one'])
@@ -92,7 +92,7 @@ describe('a VM whose template carries a control label', () => {
     expect(after.stages.flatMap(({ steps }) => steps)).toContainEqual(expect.objectContaining({ kind: 'vm', action: { kind: 'start' } }))
   })
 
-  test('has its attachment pods left to it, and the target of its migration cleared with it', () => {
+  test('keeps its attachment pods until its launcher is deleted, together with its migration target', () => {
     const target = exampleLauncher('one', { name: 'target', uid: 'target', nodeName: 'b2', labels, volumes: [] })
     const attached: PodView = {
       ...target,
@@ -140,7 +140,7 @@ describe('a pod that tolerates', () => {
   const noExecute = { ...all, effect: 'NoExecute' }
 
   test.each([[[all]], [[noSchedule, noExecute]], [[all, { ...all, key: 'x', effect: 'NoExecute', tolerationSeconds: 1 }]]])(
-    'every taint for good is left alone: nobody moves it (%j)',
+    'every taint without a time limit is skipped (%j)',
     (tolerations) => {
       const stays = plan(tolerations)
       expect(kinds(stays)).toEqual(['fenced', 'out-of-service'])
@@ -157,27 +157,27 @@ describe('a pod that tolerates', () => {
         { key: 'node.kubernetes.io/out-of-service', operator: 'Equal', value: 'roomfence', effect: 'NoSchedule' },
       ],
     ],
-  ])('our taints, but is evicted in time, is left alone and made immune before its node is out of service (%j)', (tolerations) => {
+  ])('our taints but not eviction is skipped, and protected before its node is out of service (%j)', (tolerations) => {
     const stays = plan(tolerations)
     expect(kinds(stays)).toEqual(['fenced', 'tolerate'])
     expect(stays.status.workloads).toMatchObject([{ state: 'skipped', reason: expect.stringContaining('placed there again') as string }])
     expect(stays.status.nodes[0]?.waitingFor).toMatch(/^apps\/db-0 is to be left alone and is not yet protected/)
   })
 
-  test('our taints, and may run twice, is left to Kubernetes: it moves it in time', () => {
+  test('our taints and may run twice is left to the eviction by Kubernetes', () => {
     expect(kinds(plan([noSchedule, ...evictedLate], { owner: { kind: 'ReplicaSet', name: 'web', uid: 'web' }, volumes: [] }))).toEqual([
       'fenced',
       'out-of-service',
     ])
   })
 
-  test('eviction alone, or one of our taints, is a pod like any other', () => {
+  test('only eviction, or only one of our taints, is not skipped', () => {
     expect(deleted(plan([noExecute]))).toEqual(['db-0'])
     expect(deleted(plan([{ ...noSchedule, key: 'roomfence.io/fenced' }]))).toEqual(['db-0'])
     expect(deleted(plan([{ ...noSchedule, key: 'node-role.kubernetes.io/control-plane' }]))).toEqual(['db-0'])
   })
 
-  test('whatever it likes is cleared as a launcher, and left to its launcher as an attachment pod', () => {
+  test('any taint is still deleted if it is a launcher, and follows its launcher if it is an attachment pod', () => {
     const attached = examplePod('hp', { owner: { kind: 'Pod', name: 'launcher-one', uid: 'uid-launcher-one' }, tolerations: [all] })
     const pods = [exampleLauncher('one', { tolerations: [noSchedule] }), { ...attached, isTerminating: true, volumes: disk }]
     const moved = planFailover(exampleInput({ vms: ['one'], snapshot: { pods, volumes: exampleVolumes('one', 'db') } }))
@@ -189,14 +189,14 @@ describe('a pod without volumes', () => {
   const pod = examplePod('web-0', { owner: { kind: 'StatefulSet', name: 'web', uid: 'web' } })
   const snapshot = { pods: [pod], vms: new Map(), vmis: new Map(), volumes: new Map() }
 
-  test('is classified once, and anew by another configuration', () => {
+  test('is classified once for each configuration', () => {
     const [once] = classifyPods(snapshot, defaultFailoverConfig)
     expect(classifyPods(snapshot, defaultFailoverConfig)[0]).toBe(once)
     const selector = { namespace: pod.namespace, labels: {} }
     expect(classifyPods(snapshot, { ...defaultFailoverConfig, controlPods: [selector] })[0]?.podClass).toBe('control')
   })
 
-  test('is judged with each plan where it needs a proof', () => {
+  test('is judged in each plan if it needs a proof', () => {
     const planned = (answer: ProofAnswer) =>
       planFailover(exampleInput({ snapshot: { pods: [pod] }, proofs: { node: () => answer, workload: () => answer } }))
     expect(deleted(planned(never))).toEqual([])

@@ -29,7 +29,7 @@ describe('leader leases of a fenced node', () => {
     expect(leasesOfNodes(['b1', 'b2'], pods, leases).map(({ name, node }) => `${name} ${node}`)).toEqual(['kcm b1', 'virt b1', 'csi b2'])
   })
 
-  test('are not those of a living pod of the same name in another namespace, unless such a name is never given twice', () => {
+  test('exclude a pod of the same name in another namespace, unless the name has a random suffix', () => {
     const leases = [lease('theirs', 'web-0_5f', 'theirs'), lease('ours', 'web-0_77', 'ours'), lease('random', 'web-7d9f-x2')]
     const pods = [
       examplePod('web-0', { namespace: 'ours', owner: { kind: 'StatefulSet', name: 'web', uid: 'web' } }),
@@ -50,7 +50,7 @@ describe('leader leases of a fenced node', () => {
     expect(found.map(({ name }) => name)).toEqual(['scheduler', 'cloud', 'certificates'])
   })
 
-  test('are never the kubelets own', () => {
+  test('never include the Leases of kubelets', () => {
     expect(leasesOfNodes(['b1'], [], [lease('b1', 'b1', 'kube-node-lease')])).toEqual([])
   })
 })

@@ -13,7 +13,7 @@ function statusAfter(node: ProofAnswer, workload: ProofAnswer = never) {
   return planFailover({ ...input, snapshot: { ...input.snapshot, pods: [], vmis: new Map([['apps/one', elsewhere]]), recorded } }).status
 }
 
-test('a machine that others started without a proof is said to run twice, and an operator is called at once', () => {
+test('a VM that another controller started without a proof calls an operator at once', () => {
   const status = statusAfter(never)
   expect(status.workloads).toMatchObject([{ state: 'moved', newNode: 'a1', reason: expect.stringContaining('may run twice') }])
   expect(status).toMatchObject({
@@ -23,7 +23,7 @@ test('a machine that others started without a proof is said to run twice, and an
   })
 })
 
-test('nobody is called where its storage is frozen, its node has stopped, or a proof comes by itself', () => {
+test('no operator is called if its storage is frozen, its node has stopped, or a proof is due', () => {
   const cut: ProofAnswer = { isProved: true, proof: { kind: 'storage' } }
   for (const status of [statusAfter(never, cut), statusAfter({ isProved: true, proof: { kind: 'killed' } })])
     expect(status).toMatchObject({ operator: { next: '' }, workloads: [{ state: 'running', newNode: 'a1' }] })

@@ -15,7 +15,7 @@ function afterTenSeconds(input: PlanInput): ReturnType<typeof planFailover>['sta
   return planFailover({ ...input, nowMs: input.nowMs + LATER_MS, sinceMs, snapshot: { ...input.snapshot, recorded: first.status } }).status
 }
 
-test('a fence whose proof does not come by itself says so, with the command', () => {
+test('a fence without an automatic proof calls an operator, with the command', () => {
   const input = exampleInput({ vms: ['one'], proofs: { node: () => never, workload: () => never } })
   expect(planFailover(input).status).toMatchObject({ phase: 'Acting', operator: { next: '' } })
   const later = afterTenSeconds(input)
@@ -27,14 +27,14 @@ test('a fence whose proof does not come by itself says so, with the command', ()
   expect(planFailover({ ...input, snapshot: { ...input.snapshot, recorded: later } }).status.operator).toEqual(later.operator)
 })
 
-test('nobody is called for a proof that comes by itself, nor where nothing waits for it', () => {
+test('no operator is called for a proof that is due, or that nothing needs', () => {
   const soon = { ...never, readyInMs: 60_000 }
   expect(afterTenSeconds(exampleInput({ vms: ['one'], proofs: { node: () => soon, workload: () => soon } })).operator.next).toBe('')
   const cut: ProofAnswer = { isProved: true, proof: { kind: 'storage' } }
   expect(afterTenSeconds(exampleInput({ vms: ['one'], proofs: { node: () => never, workload: () => cut } })).operator.next).toBe('')
 })
 
-test('a blocked workload needs an operator, and so does what others hold up', () => {
+test('a blocked workload and a foreign finalizer each need an operator', () => {
   const dataGate: PlanInput['dataGate'] = () => ({ isOpen: false, reason: 'no survivor has an UpToDate replica of drbd-one' })
   expect(afterTenSeconds(exampleInput({ vms: ['one'], dataGate }))).toMatchObject({
     phase: 'NeedsOperator',

@@ -58,7 +58,7 @@ describe('a node with a blocked VM', () => {
     expect(outOfService(planFailover(withBlocked(immune)))).toEqual(['b1', 'b2'])
   })
 
-  test('has nothing cleared in that moment, and what is ready when it lasts: the node stays in service, with the reason of the API server', () => {
+  test('briefly delays all deletes, and then stays in service with the reason from the API server', () => {
     const first = planFailover(withBlocked(evictedLate))
     expect(deleted(first)).toEqual([])
     expect(first).toMatchObject({ lookAgainInMs: 2_000, status: { phase: 'Acting' } })
@@ -71,7 +71,7 @@ describe('a node with a blocked VM', () => {
     )
   })
 
-  test('clears what may go at once when both taints are there, or when something else keeps the node in service anyway', () => {
+  test('delays no delete if it has both taints, or stays in service for another reason', () => {
     const input = withBlocked(evictedLate)
     const nodes = new Map([...input.snapshot.nodes].map(([name, node]) => [name, { ...node, taints: [outOfServiceTaint] }]))
     expect(deleted(planFailover({ ...input, snapshot: { ...input.snapshot, nodes } }))).toContain('launcher-fresh')
@@ -124,7 +124,7 @@ describe('a pod that waits for a proof with no known end', () => {
   })
 })
 
-describe('a node whose storage refuses it', () => {
+describe('a node that its storage blocks', () => {
   const never: ProofAnswer = { isProved: false, reason: 'no watchdog' }
   const driver = 'rbd.csi.example.com'
   const volume = exampleVolume('one', { driver, accessModes: ['ReadWriteOnce'] })
@@ -138,7 +138,7 @@ describe('a node whose storage refuses it', () => {
       ...more,
     })
 
-  test('has its pods cleared and stays in service: its other volumes would be detached while it may still write them', () => {
+  test('has its pods deleted and stays in service, because it may still write other volumes', () => {
     const plan = planFailover(input())
     expect(deleted(plan)).toEqual(['launcher-one'])
     expect(outOfService(plan)).not.toContain('b1')
@@ -146,7 +146,7 @@ describe('a node whose storage refuses it', () => {
     expect(deleted(planFailover(input({ config: without })))).toEqual([])
   })
 
-  test('needs an operator where it keeps a volume that one node alone may have, and no proof of it comes', () => {
+  test('needs an operator if it keeps a single-node volume and no proof is due', () => {
     const attachment = {
       uid: 'va',
       name: 'va',
@@ -171,7 +171,7 @@ describe('a node with an opted-out pod', () => {
       }),
     )
 
-  test('with storage waits for its immunity; without it a second one harms nobody', () => {
+  test('waits until that pod is protected only if the pod has storage', () => {
     const disk = [{ kind: 'claim', claim: 'mine', isReadOnly: false }] as const
     expect(outOfService(plan(disk, evictedLate))).toEqual(['b2'])
     expect(waitsFor(plan(disk, evictedLate))).toMatch(/^apps\/mine is to be left alone and is not yet protected/)
@@ -183,7 +183,7 @@ describe('a node with an opted-out pod', () => {
 describe('a VM with pods on two nodes', () => {
   const target = (vm: string): PodView => exampleLauncher(vm, { name: 'target', uid: 'target', nodeName: 'b2' })
 
-  test('keeps both in service while one of its pods has no proof: the other is proved, and yet must not go', () => {
+  test('keeps both nodes in service while one of its pods has no proof', () => {
     const input = (more: Partial<PodView>): PlanInput =>
       exampleInput({
         vms: ['one'],

@@ -25,8 +25,8 @@ const inputOf = (...pods: readonly UnboundPodView[]): PlanInput =>
 const settled = (input: PlanInput): PlanInput => ({ ...input, nowMs: 2_000, sinceMs: new Map([['settled', 0]]) })
 const unplaced = (...pods: readonly UnboundPodView[]) => planFailover(inputOf(...pods)).status.unplaced
 
-describe('unplaced after a fence', () => {
-  test('are pods that no node takes, each with the reason of the scheduler; launchers by the name of their VM', () => {
+describe('the unplaced workloads of a fence', () => {
+  test('are unschedulable pods with the message of the scheduler, and launchers are listed as their VM', () => {
     expect(unplaced(unbound('web-1'), unbound('virt-launcher-one-x', { owner: launcherOwner('one') }))).toEqual([
       {
         kind: 'VirtualMachine',
@@ -65,7 +65,7 @@ describe('unplaced after a fence', () => {
     expect(planFailover(settled(inputOf(unbound('web-1', { unschedulable: undefined })))).status.phase).toBe('Acting')
   })
 
-  test('are all counted, and shown as far as an operator can read them', () => {
+  test('are all counted, and listed up to a limit', () => {
     const many = Array.from({ length: UNPLACED_SHOWN + 1 }, (_, index) => unbound(`web-${index}`))
     const { status } = planFailover(inputOf(...many))
     expect([status.unplaced.length, status.counts.unplaced]).toEqual([UNPLACED_SHOWN, UNPLACED_SHOWN + 1])

@@ -27,7 +27,7 @@ const withExtra = exampleVolumes('one', 'extra')
 describe('a VM with hot-plugged volumes', () => {
   const pods = [exampleLauncher('one'), hotplug('extra')]
 
-  test('is cleared on the proof of all of them, also of one that its instance just gave up', () => {
+  test('needs the proof of all of them, including one that was just unplugged', () => {
     const proved = new Set(['drbd-one'])
     const input = exampleInput({
       vms: ['one'],
@@ -45,7 +45,7 @@ describe('a VM with hot-plugged volumes', () => {
     expect(deleted(planFailover(input))).toEqual(['launcher-one'])
   })
 
-  test('is blocked with its attachment pods immune, too, while one of its volumes has no good replica', () => {
+  test('is blocked, and its attachment pods are protected, while one volume has no current replica', () => {
     const vmis = new Map([['apps/one', exampleVmi('one', { claims: ['one', 'extra'] })]])
     const plan = planFailover(
       exampleInput({
@@ -100,7 +100,7 @@ describe('the instances of a set', () => {
     ])
   })
 
-  test('are each followed to another one that the set made since, and each of those stands in for one', () => {
+  test('are each matched to a different new instance of the set', () => {
     const before = made('farm-old', { createdAt: '2025-12-31T00:00:00Z' })
     const other = made('other', { owner: { ...set, uid: 'another set' } })
     expect(plan([before, other], recorded).status.workloads).toMatchObject([{ state: 'ordered' }, { state: 'ordered' }])
@@ -165,7 +165,7 @@ describe('instances that are still Running without their pods', () => {
   })
 })
 
-describe('an instance whose pod went by other hands', () => {
+describe('an instance whose pod something else has deleted', () => {
   test('is waited for without a touch, and reported when it would need a start', () => {
     const input = exampleInput({ vms: ['one'], snapshot: { pods: [] }, nowMs: 60_000, sinceMs: new Map([['cleared vmi-one', 0]]) })
     const waiting = planFailover(input)
@@ -185,7 +185,7 @@ describe('an instance whose pod went by other hands', () => {
 })
 
 describe('a launcher that a migration left behind', () => {
-  test('is cleared without asking for replicas, and its VM, which runs on a survivor by now, is none of the fence', () => {
+  test('is deleted without the data gate, and its surviving VM is not recorded', () => {
     const vmis = new Map([['apps/one', exampleVmi('one', { nodeName: 'a1' })]])
     const plan = planFailover(
       exampleInput({ vms: ['one'], snapshot: { vmis }, dataGate: () => ({ isOpen: false, reason: 'none is UpToDate' }) }),
@@ -196,7 +196,7 @@ describe('a launcher that a migration left behind', () => {
 })
 
 describe('an instance that someone was stopping when its node died', () => {
-  test('is recorded as such, for its phase says nothing of it', () => {
+  test('is recorded as Terminating, although its phase is Running', () => {
     const vmis = new Map([['apps/one', exampleVmi('one', { isTerminating: true })]])
     expect(planFailover(exampleInput({ vms: ['one'], snapshot: { vmis } })).status.workloads).toMatchObject([
       { phaseBefore: 'Terminating' },

@@ -31,7 +31,7 @@ describe('a node that says that it was un-fenced after the fence', () => {
     renewTime: '',
   }))
 
-  test('has nothing done to it, and the other nodes do not wait for it', () => {
+  test('is not changed, and does not delay the other nodes', () => {
     const plan = planFailover({ ...inputOf('57', { pods: onBoth, leases }, ['one']), proofs: allProved })
     expect(steps(plan)).toEqual([
       'taint b2 fenced',
@@ -50,19 +50,19 @@ describe('a node that says that it was un-fenced after the fence', () => {
     expect(workloads).toMatchObject([{ name: 'one', state: 'waiting', reason: expect.stringContaining('epoch 57') as string }])
   })
 
-  test('keeps the other pods of a VM that has one there: nobody knows whether that one runs', () => {
+  test('holds the other pods of a VM that has a pod there', () => {
     const target = exampleLauncher('one', { name: 'target', uid: 'target' })
     const launcher = exampleLauncher('one', { nodeName: 'b2' })
     const plan = planFailover(inputOf('57', { pods: [launcher, target] }, ['one']))
     expect(steps(plan)).not.toContain('delete uid-launcher-one')
   })
 
-  test('is fenced like any other when that was before the fence', () => {
+  test('is fenced as usual if that un-fence was earlier', () => {
     expect(steps(planFailover(inputOf('7', { pods: onBoth }, ['one'])))).toContain('taint b1 fenced')
     expect(steps(planFailover(inputOf('6', { pods: onBoth }, ['one'])))).toContain('delete uid-web-1')
   })
 
-  test('is none of the fence once its un-fence stands in the Fence', () => {
+  test('is ignored once the Fence records its un-fence', () => {
     const input = inputOf('57', { pods: onBoth }, ['one'])
     const unfenced = [{ node: 'b1', by: 'ada', at: '', epoch: 57, overridden: [] }]
     const plan = planFailover({ ...input, snapshot: { ...input.snapshot, recorded: { ...input.snapshot.recorded, unfenced } } })

@@ -49,7 +49,7 @@ describe('a plan', () => {
     expect(deleted(plan)).toEqual(['virt-api', 'virt-controller', 'launcher-asked', 'launcher-high', 'launcher-low', 'db-0', 'web'])
   })
 
-  test('clears VMs in waves, and with the readiness gate the next one only when the one before runs or has had its time', () => {
+  test('deletes VMs in waves, and with the readiness gate waits until the previous wave runs or times out', () => {
     const names = Array.from({ length: 45 }, (_, index) => `vm${String(index).padStart(2, '0')}`)
     const input = exampleInput({ vms: names })
     const waves = (plan: Plan) => plan.stages.filter((stage) => stage.name.startsWith('VM wave')).map((stage) => stage.steps.length)
@@ -174,7 +174,7 @@ describe('a plan', () => {
     expect([released(never), ...proofs.map((proof) => released({ isProved: true, proof }))]).toEqual([0, 0, 0, 1, 1])
   })
 
-  test('sets a Job pod Failed before it deletes it, and the delete needs that', () => {
+  test('deletes a Job pod only after it was marked as Failed', () => {
     const job = examplePod('batch', {
       owner: { kind: 'Job', name: 'batch', uid: 'batch' },
       finalizers: ['batch.kubernetes.io/job-tracking'],
@@ -186,7 +186,7 @@ describe('a plan', () => {
     expect(clear?.needs).toBe(fail?.key)
   })
 
-  test('reports finalizers of others and does not delete again', () => {
+  test('reports foreign finalizers, and does not repeat the delete', () => {
     const kept = examplePod('kept', { isTerminating: true, deletionGracePeriodSeconds: 0, finalizers: ['example.org/keep'] })
     const plan = planFailover(exampleInput({ snapshot: { pods: [kept] } }))
     expect(deleted(plan)).toEqual([])
@@ -194,7 +194,7 @@ describe('a plan', () => {
     expect(plan.status.phase).not.toBe('Finished')
   })
 
-  test('leaves hot-plug pods to their owner and sweeps up those whose launcher is gone', () => {
+  test('deletes only those hot-plug pods whose launcher is gone', () => {
     const hotplug = examplePod('hp-volume-1', { owner: { kind: 'Pod', name: 'launcher-one', uid: 'uid-launcher-one' } })
     expect(deleted(planFailover(exampleInput({ vms: ['one'], snapshot: { pods: [exampleLauncher('one'), hotplug] } })))).toEqual([
       'launcher-one',
@@ -202,7 +202,7 @@ describe('a plan', () => {
     expect(deleted(planFailover(exampleInput({ snapshot: { pods: [hotplug] } })))).toEqual(['hp-volume-1'])
   })
 
-  test('ends only after a moment in which the scheduler could say that it has no node for what was cleared', () => {
+  test('gives the scheduler time to report unschedulable replacements before it finishes', () => {
     const input = exampleInput({ snapshot: { nodes: new Map() } })
     const first = planFailover(input)
     expect(first).toMatchObject({ status: { phase: 'Acting', finishedAt: '' }, lookAgainInMs: 2_000 })
@@ -210,7 +210,7 @@ describe('a plan', () => {
     expect(later).toMatchObject({ status: { phase: 'Finished' }, lookAgainInMs: undefined })
   })
 
-  test('does not end while a survivor’s writer stands still for the loss of its nodes', () => {
+  test('does not finish while a surviving writer is frozen', () => {
     const reason = 'volume pvc-1 on a1: its writer stands still since b1 was lost'
     const frozenVolumes = (lost: readonly string[]): readonly string[] => (lost.join() === 'b1,b2' ? [reason] : [])
     const settled = { nowMs: 2_000, sinceMs: new Map([['settled', 0]]) }
@@ -219,13 +219,13 @@ describe('a plan', () => {
     expect(planFailover({ ...input, frozenVolumes: () => [] }).status.phase).toBe('Finished')
   })
 
-  test('has nothing to do with nodes that were un-fenced', () => {
+  test('ignores nodes that were un-fenced', () => {
     const unfenced = [{ node: 'b1', by: 'me', at: '', epoch: 8, overridden: [] }]
     const plan = planFailover(exampleInput({ vms: ['one'], snapshot: { recorded: { ...emptyFenceStatus, unfenced } } }))
     expect(steps(plan).map((step) => step.key)).toEqual(['taint b2 fenced', 'taint b2 node.kubernetes.io/out-of-service'])
   })
 
-  test('starts nothing for a VM whose pod went by other hands before there was a proof', () => {
+  test('does not start a VM whose pod something else deleted before its proof', () => {
     const workloads = [exampleRecord('one', { runStrategy: 'Manual', proof: '' })]
     const plan = planFailover(
       exampleInput({
@@ -317,7 +317,7 @@ describe('a plan', () => {
     )
   })
 
-  test('planned again from what it wrote, does not change its record', () => {
+  test('does not change its record when it is repeated', () => {
     const input = exampleInput({ vms: ['one', 'two'], proofs: { node: () => never, workload: () => never } })
     const { status } = planFailover(input)
     expect(planFailover({ ...input, snapshot: { ...input.snapshot, recorded: status }, isoTime: 'later' }).status).toEqual(status)

@@ -56,14 +56,14 @@ function planWith(volumes: readonly ReturnType<typeof volume>[], snapshot: Parti
   return { plan, proofs, gate }
 }
 
-describe('a claim that was made again under its name', () => {
+describe('a claim that was recreated with the same name', () => {
   const now = volume('pv-2', 'Bound')
 
   test.each([
     ['Released', 'pv-3'],
     ['Released', 'pv-1'],
     ['Available', 'pv-3'],
-  ])('is asked about by the volume that it has now, not by one that is %s and names it, too (%s)', (phase, name) => {
+  ])('is checked by its current volume, not by one that is %s (%s)', (phase, name) => {
     for (const volumes of [
       [now, volume(name, phase)],
       [volume(name, phase), now],
@@ -74,7 +74,7 @@ describe('a claim that was made again under its name', () => {
     }
   })
 
-  test('is asked about by both while the volume of the one before is not marked as released yet', () => {
+  test('is checked by both volumes until the old one is Released', () => {
     const { proofs, gate } = planWith([now, volume('pv-3', 'Bound')])
     expect([proofs, gate]).toEqual([
       ['drbd-pv-2', 'drbd-pv-3'],
@@ -82,7 +82,7 @@ describe('a claim that was made again under its name', () => {
     ])
   })
 
-  test('needs the proof of its node while no volume is bound to it, and is blocked then: of which data would it start?', () => {
+  test('needs the proof of its node, and is then blocked, while no volume is bound to it', () => {
     const released = [volume('pv-3', 'Released')]
     expect(planWith(released).plan.status.workloads).toMatchObject([
       { state: 'waiting', reason: expect.stringContaining('no volume is known for claim one') as string },
@@ -119,7 +119,7 @@ describe('an ended pod whose claim is gone', () => {
 })
 
 describe('the attachment of a released volume', () => {
-  test('is known by its DRBD resource, keeps nothing for the claim that it no longer has, and is listed without it', () => {
+  test('is checked by its DRBD resource, and is listed without its former claim', () => {
     const { plan, proofs } = planWith([volume('pv-2', 'Bound'), volume('pv-3', 'Released')], {
       volumeAttachments: [attachmentOf('pv-2'), attachmentOf('pv-3')],
     })

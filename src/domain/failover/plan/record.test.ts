@@ -9,8 +9,8 @@ import { planFailover } from './plan.ts'
 const unfence = (node: string): RecordedUnfence => ({ node, by: 'ada', at: '', epoch: 8, overridden: [] })
 const status = (more: Partial<FenceStatus>): FenceStatus => ({ ...emptyFenceStatus, ...more })
 
-describe('two records of one fence, made one', () => {
-  test('keep what has settled, a start that either asked for, the proof, and every lease that was released', () => {
+describe('two merged records of one fence', () => {
+  test('keep final states, start requests, proofs and released Leases', () => {
     const lease = { namespace: 'kube-system', name: 'kcm', holder: 'b1_5f', node: 'b1', released: false }
     const merged = mergeStatus(
       status({ workloads: [exampleRecord('one', { proof: '' }), exampleRecord('two', { startAsked: true })], leases: [lease] }),
@@ -27,13 +27,13 @@ describe('two records of one fence, made one', () => {
     expect(merged.leases).toMatchObject([{ released: true }])
   })
 
-  test('keep who stands in for an instance of a set, or another would be taken for its replacement', () => {
+  test('keep the replacement of an instance of a set', () => {
     const lost = exampleRecord('one', { kind: 'VirtualMachineInstance', set: 'set' })
     const found = { ...lost, state: 'running', newNode: 'a1', replacedBy: 'two' } as const
     expect(mergeStatus(status({ workloads: [lost] }), status({ workloads: [found] })).workloads).toEqual([found])
   })
 
-  test('keep every node that was un-fenced: a record that the API server lost must not fence it again', () => {
+  test('keep every un-fence', () => {
     expect(mergeStatus(emptyFenceStatus, status({ unfenced: [unfence('b1')] })).unfenced).toEqual([unfence('b1')])
     expect(mergeStatus(status({ unfenced: [unfence('b1')] }), status({ unfenced: [unfence('b1'), unfence('b2')] })).unfenced).toEqual([
       unfence('b1'),
@@ -42,7 +42,7 @@ describe('two records of one fence, made one', () => {
   })
 })
 
-describe('a Manual VM that its own node killed before anybody wrote it down', () => {
+describe('a Manual VM that failed before it was recorded', () => {
   const failed = (pod: Partial<PodView>, vmi: Partial<VirtualMachineInstanceView> = {}) =>
     planFailover(
       exampleInput({
@@ -55,11 +55,11 @@ describe('a Manual VM that its own node killed before anybody wrote it down', ()
       }),
     ).status.workloads
 
-  test('was running: SIGKILL came from outside', () => {
+  test('counts as running if it was killed from outside', () => {
     expect(failed({ wasKilled: true })).toMatchObject([{ name: 'one', phaseBefore: 'Running' }])
   })
 
-  test('was not, when it ended by itself or was being stopped', () => {
+  test('does not count as running if it ended by itself or was being stopped', () => {
     expect(failed({})).toMatchObject([{ phaseBefore: 'Failed' }])
     expect(failed({ wasKilled: true }, { isTerminating: true })).toMatchObject([{ phaseBefore: 'Failed' }])
     expect(failed({ wasKilled: true, isTerminating: true })).toMatchObject([{ phaseBefore: 'Failed' }])
@@ -68,7 +68,7 @@ describe('a Manual VM that its own node killed before anybody wrote it down', ()
 })
 
 describe('a workload that had settled', () => {
-  test('is taken up again when its pods are back on the fenced node, as after a restored backup', () => {
+  test('fails over again if its pods reappear on the fenced node after a rollback', () => {
     const before = exampleRecord('one', { state: 'running', newNode: 'a1', startAsked: true })
     const { snapshot, ...input } = exampleInput({ vms: ['one'] })
     const recorded = status({ workloads: [before] })
@@ -77,7 +77,7 @@ describe('a workload that had settled', () => {
     expect(again.status.phase).toBe('Acting')
   })
 
-  test('is replaced by nobody any more when it is back', () => {
+  test('forgets its replacement if it reappears', () => {
     const before = exampleRecord('one', { kind: 'VirtualMachineInstance', set: 'set', state: 'running', newNode: 'a1', replacedBy: 'two' })
     const { snapshot, ...input } = exampleInput({ vms: ['one'] })
     const [again] = planFailover({ ...input, snapshot: { ...snapshot, recorded: status({ workloads: [before] }) } }).status.workloads
@@ -85,7 +85,7 @@ describe('a workload that had settled', () => {
     expect(again?.replacedBy).toBeUndefined()
   })
 
-  test('stays settled while no pod of it is there', () => {
+  test('stays settled while it has no pod', () => {
     const before = exampleRecord('one', { state: 'running', newNode: 'a1' })
     const { snapshot, ...input } = exampleInput({ vms: ['one'] })
     const plan = planFailover({ ...input, snapshot: { ...snapshot, pods: [], recorded: status({ workloads: [before] }) } })

@@ -60,17 +60,17 @@ describe('a VM whose pods were cleared', () => {
     expect(follow('Manual', failed, { vm: { isTerminating: true } })).toMatchObject({ state: 'stopped' })
   })
 
-  test('runs only when its instance runs on a survivor: not by its old instance on the dead node, not by printableStatus', () => {
+  test('counts as running only if its instance runs on a survivor', () => {
     expect(follow('Always', exampleVmi('one'))).toMatchObject({ state: 'ordered' })
     expect(follow('Always', exampleVmi('one', { uid: 'new', nodeName: 'a2' }))).toMatchObject({ state: 'running', newNode: 'a2' })
   })
 
-  test('is touched when virt-controller has lost sight of its old instance', () => {
+  test('is touched if virt-controller does not end its old instance', () => {
     expect(follow('Always', exampleVmi('one'), { clearedForMs: 1_000 }).action).toBeUndefined()
     expect(follow('Always', exampleVmi('one'), { clearedForMs: 6_000 }).action).toEqual({ kind: 'touch-vmi', count: 0 })
   })
 
-  test('is touched ever more rarely: a virt-controller that is merely busy has to serve each touch, too', () => {
+  test('is touched with a growing back-off', () => {
     const dueMs = [5_000, 10_000, 20_000, 40_000]
     for (const [count, ms] of dueMs.entries()) {
       const annotations = count === 0 ? {} : { 'roomfence.io/touched': touchText('2026-01-01T00:00:00Z', count - 1) }
@@ -80,7 +80,7 @@ describe('a VM whose pods were cleared', () => {
     }
   })
 
-  test('is waited for past its deadline, and reported, while virt-controller is away: only afterwards can it be started', () => {
+  test('is reported, but does not fail at its deadline, while virt-controller is down', () => {
     for (const more of [{}, { record: { kind: 'VirtualMachineInstance' } as const }]) {
       expect(follow('Manual', exampleVmi('one'), { ...more, clearedForMs: 599_000 }).code).toBe('Starting')
       expect(follow('Manual', exampleVmi('one'), { ...more, clearedForMs: 3_600_000 })).toMatchObject({
@@ -113,11 +113,11 @@ describe('a VM whose pods were cleared', () => {
       expect(follow(strategy, going)).toMatchObject({ state: 'ordered', reason: 'its old instance is being deleted' })
   })
 
-  test('is started when it is Manual and its instance was so young that it had no phase', () => {
+  test('is started if it is Manual and its instance had no phase yet', () => {
     expect(follow('Manual', failed, { record: { phaseBefore: '' } }).action).toEqual({ kind: 'start' })
   })
 
-  test('of RerunOnFailure whose queued start was lost gets one after a while', () => {
+  test('is started after a delay if it is RerunOnFailure and its queued start was lost', () => {
     expect(follow('RerunOnFailure', undefined, { clearedForMs: 20_000 }).action).toEqual({ kind: 'start' })
     expect(follow('RerunOnFailure', undefined, { clearedForMs: 20_000, vm: { stateChanges: ['Start'] } }).action).toBeUndefined()
     expect(follow('RerunOnFailure', exampleVmi('one', { phase: 'Succeeded' }), { clearedForMs: 20_000 })).toMatchObject({
@@ -125,7 +125,7 @@ describe('a VM whose pods were cleared', () => {
     })
   })
 
-  test('need not wait out the back-off of a start that the fence itself cut short', () => {
+  test('skips the back-off of a start that the fence interrupted', () => {
     const startFailure = { count: 1, vmiUid: 'vmi-one', retryAfter: 'later' }
     expect(follow('Always', undefined, { vm: { startFailure } }).action).toEqual({ kind: 'skip-backoff' })
     expect(follow('Always', undefined, { vm: { startFailure: { ...startFailure, count: 3 } } }).action).toBeUndefined()
@@ -136,7 +136,7 @@ describe('a VM whose pods were cleared', () => {
     expect(follow('Once', undefined, { vm: { startFailure }, onceVms: 'restart' }).action).toEqual({ kind: 'skip-backoff' })
   })
 
-  test('is reported as unplaced while no node takes it, and as failed past its deadline', () => {
+  test('is reported while it cannot be scheduled, and fails at its deadline', () => {
     const pending = exampleVmi('one', { uid: 'new', phase: 'Scheduling', nodeName: '', unschedulable: '0/3 nodes: memory' })
     expect(follow('Always', pending)).toMatchObject({ state: 'ordered', code: 'Unschedulable' })
     expect(follow('Always', pending, { clearedForMs: 700_000 })).toMatchObject({
@@ -145,11 +145,11 @@ describe('a VM whose pods were cleared', () => {
     })
   })
 
-  test('a bare instance is reported as failed: nothing restarts it', () => {
+  test('fails if it has no VirtualMachine', () => {
     expect(follow('', failed, { record: { kind: 'VirtualMachineInstance' } })).toMatchObject({ state: 'failed' })
   })
 
-  test('an instance of a set runs when another that its set made since runs on a survivor', () => {
+  test('counts as running if its replica set runs a replacement on a survivor', () => {
     const record = { kind: 'VirtualMachineInstance', set: 'set-uid' } as const
     expect(follow('', exampleVmi('one'), { record })).toMatchObject({ state: 'ordered' })
     expect(follow('', failed, { record })).toMatchObject({ state: 'ordered', reason: 'its replica set has not created a replacement yet' })
@@ -170,7 +170,7 @@ describe('a VM whose pods were cleared', () => {
     expect(follow('', undefined, { record, clearedForMs: 700_000 })).toMatchObject({ state: 'failed' })
   })
 
-  test('no follow-up ever stops a VM or deletes an instance but the failed one of a Once VM', () => {
+  test('is never stopped, and its instance is deleted only if it is a failed Once VM', () => {
     const strategy = fc.constantFrom('Always', 'RerunOnFailure', 'Manual', 'Once', 'Halted', 'WaitAsReceiver')
     const phase = fc.constantFrom('', 'Pending', 'Scheduling', 'Scheduled', 'Running', 'Succeeded', 'Failed')
     const instance = fc.option(fc.record({ phase, uid: fc.constantFrom('vmi-one', 'new'), nodeName: fc.constantFrom('', 'b1', 'a1') }), {

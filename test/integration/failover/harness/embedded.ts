@@ -18,7 +18,9 @@ export async function openEmbedded(kind?: ClusterKind): Promise<Backend> {
   const hasKubeVirt = kind !== 'without-kubevirt'
   const testbed = await createFailoverBed({
     cluster: { hasKubeVirt, timeFactor: stretched(0.01), startBackoffFactor: 0.3 },
-    tokens: Object.fromEntries(serviceAccounts.map((name) => [`token-${name}`, { name: `system:serviceaccount:roomfence:${name}`, groups: [] }])),
+    tokens: Object.fromEntries(
+      serviceAccounts.map((name) => [`token-${name}`, { name: `system:serviceaccount:roomfence:${name}`, groups: [] }]),
+    ),
   })
   if (!hasKubeVirt) for (const plural of kubevirtPlurals) testbed.store.dropResource(plural)
   return {

@@ -54,7 +54,11 @@ function real(cluster: Cluster, holder: () => Promise<string>): Programs {
   cluster.onEnd(async () => {
     if (program('virt-api').isRunning()) signalApi('SIGCONT')
     else controlPlane.startAgain('virt-api')
-    await cluster.until('virt-api answers as ever', async () => cluster.api.get('/apis/subresources.kubevirt.io/v1').then(() => true), 60_000)
+    await cluster.until(
+      'virt-api answers as ever',
+      async () => cluster.api.get('/apis/subresources.kubevirt.io/v1').then(() => true),
+      60_000,
+    )
     await cluster.until('a virt-controller leads as ever', async () => (await leader()).isRunning(), 60_000)
   })
   return {
