@@ -91,7 +91,7 @@ const runningIn = ({ standIns: { store } }: Cluster, room: string): readonly str
 test.for(fc.sample(fc.noBias(siteArbitrary), { seed: 7, numRuns: SITES }))(
   'in site %#, exactly the VMs that the drill calls protected run again, with the proofs that it names',
   async (site, { cluster }) => {
-    for (const [index, vm] of site.vms.entries()) await addVm(cluster, `vm-${index}`, vm)
+    await Promise.all(site.vms.map(async (vm, index) => addVm(cluster, `vm-${index}`, vm)))
     await cluster.until('all VMs run in room b', () => runningIn(cluster, 'b').length === site.vms.length)
     const predicted = await drillOf(cluster, site)
     const text = `${drillText(predicted, true)}${JSON.stringify(site)}`
