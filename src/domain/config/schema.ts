@@ -204,7 +204,6 @@ const CONTROL_PODS: readonly z.output<typeof podSelector>[] = [
   { labels: { 'roomfence.io/control': '' } },
 ]
 
-/** These fields mirror FailoverConfig. test/conventions/configuration.test.ts compares names and defaults. */
 const failover = group(
   {
     controlPods: field(

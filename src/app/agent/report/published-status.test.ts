@@ -1,12 +1,13 @@
 import { setImmediate } from 'node:timers/promises'
 import { expect, test } from 'vitest'
+import { testEnv } from '../../../../test/support/env.ts'
 import { counted } from '../../../../test/support/known.ts'
 import { watched } from '../../../../test/support/watched.ts'
 import { at, lostFence } from '../../../../test/support/lost-vms.ts'
 import { lossesOf } from '../../../domain/failover/outcome/losses.ts'
 import { protectionOf } from '../../../domain/failover/outcome/protection.ts'
 import { vmOutcomes } from '../../../domain/failover/outcome/vm-outcome.ts'
-import { createPublisher, type PublishedStatus, readPublishedCount } from './published-status.ts'
+import { type PublishedStatus, StatusConfigMap } from './published-status.ts'
 
 const names = Array.from({ length: 5_000 }, (_, index) => `${'long-name-'.repeat(5)}${index}`)
 const message = 'a long reason '.repeat(100)
@@ -23,28 +24,25 @@ async function publishFor(seconds: number, statusAt: (nowMs: number) => Publishe
   let nowMs = 0
   const writes: { readonly data: Readonly<Record<string, string>> }[] = []
   const client = { get: async () => writes.at(-1), patchMerge: async (_path: string, body: never) => writes.push(body) } as never
-  const options = {
-    client,
-    namespace: 'roomfence',
-    nowMs: () => nowMs,
-    wallMs: () => nowMs,
-    signal: new AbortController().signal,
-    log: { debug: () => {} },
-  }
-  const publish = createPublisher(options)
+  const isoTime = (): string => new Date(nowMs).toISOString()
+  const env = testEnv({ client, configuration: { cluster: { namespace: 'roomfence' } }, nowMs: () => nowMs, isoTime })
+  const configMap = new StatusConfigMap(env)
   for (; nowMs < seconds * 1_000; nowMs += 1_000) {
-    publish(() => statusAt(nowMs))
+    configMap.publish(() => statusAt(nowMs))
     await setImmediate()
   }
-  return { writes, options }
+  return { writes, env }
 }
 
 test('5,000 VMs in each list are published in less than half of the size limit, with their totals', async () => {
-  const { writes, options } = await publishFor(1, () => status)
+  const { writes, env } = await publishFor(1, () => status)
   expect(JSON.stringify(writes).length).toBeLessThan(512 * 1_024)
   expect(writes[0]?.data['status.txt']).toMatch(/5000 DOWN[^]*And 4\d+ more[^]*5000 NOT protected/)
-  expect((await readPublishedCount(options))?.protection?.rooms).toEqual(count.protection?.rooms)
-  expect(await readPublishedCount({ ...options, wallMs: () => 200_000 }), 'an outdated count').toBeUndefined()
+  expect((await new StatusConfigMap(env).readCount())?.protection?.rooms).toEqual(count.protection?.rooms)
+  expect(
+    await new StatusConfigMap({ ...env, isoTime: () => new Date(200_000).toISOString() }).readCount(),
+    'an outdated count',
+  ).toBeUndefined()
 })
 
 test('a changing status is written every ten seconds, and an unchanged one every minute', async () => {

@@ -2,11 +2,10 @@
  * The status in the ConfigMap `roomfence-status`, which viewers can read without access to a pod (docs/access.md). The coordinator writes
  * it, and other agents read its count from it. Adapter shell.
  */
+import type { Env } from '../../../domain/env.ts'
 import { type Losses, MAX_LISTED_VMS } from '../../../domain/failover/outcome/losses.ts'
-import type { KubeClient } from '../../../lib/kubernetes/client.ts'
 import { isKubeError } from '../../../lib/kubernetes/errors.ts'
 import { textAt } from '../../../lib/kubernetes/reading.ts'
-import type { Log } from '../../../lib/observe/log.ts'
 import { createPoll } from '../../../lib/time/poll.ts'
 import { type CheckResult, checkText } from '../../../report/check.ts'
 import type { ClusterCount } from '../../../report/conditions/agent-facts.ts'
@@ -21,15 +20,6 @@ export interface PublishedStatus {
   readonly checks: readonly CheckResult[]
   readonly losses: Losses
   readonly count: ClusterCount | undefined
-}
-
-export interface PublishOptions {
-  readonly client: KubeClient
-  readonly namespace: string
-  readonly nowMs: () => number
-  readonly wallMs: () => number
-  readonly signal: AbortSignal
-  readonly log: Pick<Log, 'debug'>
 }
 
 const MIN_INTERVAL_MS = 10_000
@@ -83,42 +73,51 @@ function dataOf(given: PublishedStatus, maxLength = MAX_LIST_LENGTH): Readonly<R
   return maxLength > 1 && Buffer.byteLength(JSON.stringify(data)) > MAX_BYTES ? dataOf(given, Math.floor(maxLength / 2)) : data
 }
 
-/** @returns a function to call every few seconds. It writes at a bounded rate. */
-export function createPublisher({
-  client,
-  namespace,
-  nowMs,
-  wallMs,
-  signal,
-  log,
-}: PublishOptions): (status: () => PublishedStatus) => void {
-  let written: { readonly json: string; readonly atMs: number } | undefined
-  const publish = async (status: () => PublishedStatus): Promise<void> => {
-    if (!written) await client.get(publishedPath(namespace), { signal })
+export class StatusConfigMap {
+  readonly #env: Env
+  readonly #path: string
+  readonly #poll
+  #written: { readonly json: string; readonly atMs: number } | undefined
+
+  constructor(env: Env) {
+    const onError = (error: unknown): number => {
+      env.log.debug({ error }, 'cannot publish the status')
+      return isKubeError(error, 'not-found', 'forbidden') ? ABSENT_RETRY_MS : MIN_INTERVAL_MS
+    }
+    this.#env = env
+    this.#path = publishedPath(env.configuration.cluster.namespace)
+    this.#poll = createPoll(async (status: () => PublishedStatus) => this.#write(status), { ...env, everyMs: MIN_INTERVAL_MS, onError })
+  }
+
+  /** Call it every few seconds. It writes at a bounded rate. */
+  publish(status: () => PublishedStatus): void {
+    this.#poll.runIfDue(status)
+  }
+
+  async #write(status: () => PublishedStatus): Promise<void> {
+    const { client, signal, nowMs, isoTime } = this.#env
+    if (!this.#written) await client.get(this.#path, { signal })
     const data = dataOf(status())
     const json = JSON.stringify(data)
-    if (written?.json === json && nowMs() - written.atMs < MAX_INTERVAL_MS) return
-    await client.patchMerge(publishedPath(namespace), { data: { ...data, publishedAt: String(Math.floor(wallMs() / 1_000)) } }, { signal })
-    written = { json, atMs: nowMs() }
+    if (this.#written?.json === json && nowMs() - this.#written.atMs < MAX_INTERVAL_MS) return
+    const publishedAt = String(Math.floor(Date.parse(isoTime()) / 1_000))
+    await client.patchMerge(this.#path, { data: { ...data, publishedAt } }, { signal })
+    this.#written = { json, atMs: nowMs() }
   }
-  const onError = (error: unknown): number => {
-    log.debug({ error }, 'cannot publish the status')
-    return isKubeError(error, 'not-found', 'forbidden') ? ABSENT_RETRY_MS : MIN_INTERVAL_MS
-  }
-  return createPoll(publish, { nowMs, everyMs: MIN_INTERVAL_MS, onError }).runIfDue
-}
 
-/** Undefined if none is published, if it is outdated, or if it cannot be read. */
-export async function readPublishedCount({ client, namespace, signal, wallMs }: PublishOptions): Promise<ClusterCount | undefined> {
-  try {
-    const published = await client.get(publishedPath(namespace), { signal, timeoutMs: READ_TIMEOUT_MS })
-    const { protection, count } = JSON.parse(textAt(published, 'data', 'status.json')) as Pick<ClusterCount, 'protection'> & {
-      readonly count?: Omit<ClusterCount, 'protection'>
+  /** Undefined if none is published, if it is outdated, or if it cannot be read. */
+  async readCount(): Promise<ClusterCount | undefined> {
+    const { client, signal, isoTime } = this.#env
+    try {
+      const published = await client.get(this.#path, { signal, timeoutMs: READ_TIMEOUT_MS })
+      const { protection, count } = JSON.parse(textAt(published, 'data', 'status.json')) as Pick<ClusterCount, 'protection'> & {
+        readonly count?: Omit<ClusterCount, 'protection'>
+      }
+      const isCurrent = Date.parse(isoTime()) - 1_000 * Number(textAt(published, 'data', 'publishedAt')) < OUTDATED_MS
+      const lists = [count?.unguarded, ...Object.values(count?.problems ?? {}), protection?.vms ?? [], protection?.rooms ?? []]
+      return count?.problems && isCurrent && lists.every((list) => Array.isArray(list)) ? { ...count, protection } : undefined
+    } catch {
+      return undefined
     }
-    const isCurrent = wallMs() - 1_000 * Number(textAt(published, 'data', 'publishedAt')) < OUTDATED_MS
-    const lists = [count?.unguarded, ...Object.values(count?.problems ?? {}), protection?.vms ?? [], protection?.rooms ?? []]
-    return count?.problems && isCurrent && lists.every((list) => Array.isArray(list)) ? { ...count, protection } : undefined
-  } catch {
-    return undefined
   }
 }

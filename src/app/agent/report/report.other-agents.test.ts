@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { agent, first } from '../../../../test/support/protocol-states.ts'
 import { introduceAgent } from '../genesis/introduce.ts'
-import { createOtherAgents } from './report.ts'
+import { readOtherAgents } from './report.ts'
 
 const WALL_MS = 1_800_000_000_000
 const clocks = { nowMs: () => 100_000, wallMs: () => WALL_MS }
@@ -26,8 +26,13 @@ async function writtenByAgent(): Promise<object> {
   return metadata
 }
 
-const readerOf = (list: (path: string, options: { project: (object: unknown) => unknown }) => Promise<unknown>) =>
-  createOtherAgents({ ...clocks, client: { list } as never, isApiReachable: () => true, signal: new AbortController().signal })
+const readerOf = (list: (path: string, options: { project: (object: unknown) => unknown }) => Promise<unknown>) => async () =>
+  readOtherAgents({
+    ...clocks,
+    isoTime: () => new Date(WALL_MS).toISOString(),
+    client: { list },
+    state: () => ({ process: { isApiReachable: true } }),
+  } as never)
 
 test('reads the version and the end of the rollback window that an agent publishes, and recognises an earlier release', async () => {
   const earlier = { annotations: { 'roomfence.io/agent': '{"incarnation":"i","addresses":[]}' } }

@@ -4,7 +4,6 @@ import type { Storage } from '../../../domain/drbd/runtime/storage.ts'
 import type { Env } from '../../../domain/env.ts'
 import type { Fence, Stall } from '../../../domain/failover/fence/fence.ts'
 import type { Incident } from '../../../domain/failover/outcome/losses.ts'
-import type { KubeClient } from '../../../lib/kubernetes/client.ts'
 import { nodeView, paths } from '../../../lib/kubernetes/resources.ts'
 import { cachedFor } from '../../../lib/time/poll.ts'
 import type { AgentFacts, ClusterCount, OtherAgent } from '../../../report/conditions/agent-facts.ts'
@@ -15,7 +14,7 @@ import { followStalls } from '../../../report/conditions/site.ts'
 import { agentsOn } from '../state/membership-source.ts'
 import { IncidentFollower, type IncidentSources } from './follow-losses.ts'
 import { showLosses, showMembers, showOverview, showProtection } from './loss-gauges.ts'
-import { createPublisher, readPublishedCount } from './published-status.ts'
+import { StatusConfigMap } from './published-status.ts'
 import { VmWatch } from './vm-watch.ts'
 
 export interface ReportSources extends Pick<IncidentSources, 'isCoordinator' | 'failovers'> {
@@ -32,6 +31,8 @@ const COUNT_EVERY_MS = 60_000
 const COUNT_KEPT_MS = 150_000
 /** `roomfence status` must not wait for a slow API server. The read goes on. */
 const COUNT_WAIT_MS = 400
+const AGENTS_FRESH_MS = 5_000
+const AGENTS_TIMEOUT_MS = 1_000
 const STALLS_EVERY_MS = 500
 
 export class Report {
@@ -39,7 +40,7 @@ export class Report {
   readonly #sources: ReportSources
   readonly #instances: VmWatch
   readonly #followed: IncidentFollower
-  readonly #publish
+  readonly #configMap: StatusConfigMap
   readonly #readAgents
   readonly #readCount
   readonly #version = fullVersion()
@@ -51,20 +52,17 @@ export class Report {
   #countReadAtMs: number
 
   constructor(env: Env, sources: ReportSources) {
-    const { state, configuration, nowMs } = env
-    const { isCoordinator } = sources
-    const common = { ...env, namespace: configuration.cluster.namespace, wallMs: () => Date.parse(env.isoTime()) }
-    const isApiReachable = (): boolean => state().process.isApiReachable
+    const { state, nowMs } = env
     this.#env = env
     this.#sources = sources
     this.#countReadAtMs = nowMs()
     this.#instances = new VmWatch(env)
     this.#followed = new IncidentFollower(env, { ...sources, instances: this.#instances, stalls: () => this.#stalls })
-    this.#publish = createPublisher(common)
-    this.#readAgents = createOtherAgents({ ...common, isApiReachable })
+    this.#configMap = new StatusConfigMap(env)
+    this.#readAgents = cachedFor(AGENTS_FRESH_MS, nowMs, async () => readOtherAgents(env))
     this.#readCount = cachedFor(COUNT_FRESH_MS, nowMs, async () => {
       this.#countReadAtMs = nowMs()
-      const count = !isCoordinator() && isApiReachable() ? await readPublishedCount(common) : undefined
+      const count = !sources.isCoordinator() && state().process.isApiReachable ? await this.#configMap.readCount() : undefined
       if (count) this.#published = { count, atMs: nowMs() }
     })
   }
@@ -121,7 +119,7 @@ export class Report {
   publish(known: AgentFacts, conditions: readonly Condition[]): void {
     const { isCoordinator, counted } = this.#sources
     if (!isCoordinator() || !known.state.process.isApiReachable) return
-    this.#publish(() => ({
+    this.#configMap.publish(() => ({
       overview: overviewOf(known, conditions),
       conditions,
       checks: checkAll(known),
@@ -149,31 +147,16 @@ export class Report {
   }
 }
 
-// What `roomfence status` shows of the other agents during an upgrade, from their identities on the Nodes.
-
-interface Options {
-  readonly client: KubeClient
-  readonly isApiReachable: () => boolean
-  readonly nowMs: () => number
-  readonly wallMs: () => number
-  readonly signal: AbortSignal
-}
-
 /** All releases that publish no version were called this. */
 const UNPUBLISHED_VERSION = '0.1.0'
-const FRESH_MS = 5_000
-/** `roomfence status` must not wait long for a slow API server. */
-const READ_TIMEOUT_MS = 1_000
 
-/** @returns a function that gives no agents if the Nodes cannot be read. */
-export function createOtherAgents({ client, isApiReachable, nowMs, wallMs, signal }: Options): () => Promise<readonly OtherAgent[]> {
-  const read = cachedFor(FRESH_MS, nowMs, async () => {
-    const { items } = await client.list(paths.nodes, { project: nodeView, signal, timeoutMs: READ_TIMEOUT_MS })
-    return agentsOn(items).map(({ node, version = UNPUBLISHED_VERSION, raisesFormatAt }) => ({
-      node,
-      version,
-      raisesFormatAtMs: raisesFormatAt === undefined ? undefined : nowMs() + raisesFormatAt * 1_000 - wallMs(),
-    }))
-  })
-  return async () => (isApiReachable() ? read().catch(() => []) : [])
+/** What `roomfence status` shows of the other agents during an upgrade. Empty if their Nodes cannot be read at once. */
+export async function readOtherAgents({ client, state, nowMs, isoTime, signal }: Env): Promise<readonly OtherAgent[]> {
+  if (!state().process.isApiReachable) return []
+  const nodes = await client.list(paths.nodes, { project: nodeView, signal, timeoutMs: AGENTS_TIMEOUT_MS }).catch(() => undefined)
+  return agentsOn(nodes?.items ?? []).map(({ node, version = UNPUBLISHED_VERSION, raisesFormatAt }) => ({
+    node,
+    version,
+    raisesFormatAtMs: raisesFormatAt === undefined ? undefined : nowMs() + raisesFormatAt * 1_000 - Date.parse(isoTime()),
+  }))
 }

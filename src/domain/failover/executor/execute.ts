@@ -5,8 +5,6 @@ import { executeStep, type StepCalls, type StepOutcome } from './execute-step.ts
 
 export interface ExecutorOptions extends StepCalls {
   readonly isDryRun: boolean
-  /** Called before each step; what it throws ends the round at once. */
-  readonly beforeStep?: (step: Step) => void
   readonly onDone: (step: Step, outcome: StepOutcome) => void
   readonly onFailed: (step: Step, error: KubeError) => void
 }
@@ -138,7 +136,6 @@ export class Executor {
     if (step.kind === 'vm' && round.kubevirtInARow >= FAILURES_UNTIL_AWAY) return
     const startedMs = clock.nowMs()
     if (startedMs - (this.#doneAtMs.get(step.key) ?? -Infinity) < SETTLE_MS) return
-    options.beforeStep?.(step)
     try {
       const outcome = options.isDryRun ? 'dry-run' : await executeStep(step, options)
       this.concurrency.adapt(undefined, clock.nowMs() - startedMs)

@@ -43,8 +43,6 @@ export interface FailoverInput
   readonly finished?: FenceStatus | undefined
   /** Called with the status of each plan, whether it is written now or in a moment. */
   readonly onStatus?: (status: FenceStatus) => void
-  /** For tests of an executor that dies. It is called before each write to the cluster. If it throws, nothing more is written. */
-  readonly beforeWrite?: (subject: string) => void
 }
 
 const RETRY_AFTER_MS = 1_000
@@ -110,7 +108,6 @@ export class Failover {
       fence: committed,
       isDryRun,
       signal,
-      beforeStep: (step) => input.beforeWrite?.(step.key),
       onDone: (step, outcome) => this.#onStepDone(step, outcome),
       onFailed: (step, error) => this.#onStepFailed(step, error),
     })
@@ -197,9 +194,8 @@ export class Failover {
 
   /** Reads or creates the Fence. @returns a result instead if this agent must not execute it */
   async #takeUp(): Promise<Fence | FailoverResult> {
-    const { client, committed, finished, beforeWrite, onProgress } = this.#input
+    const { client, committed, finished, onProgress } = this.#input
     const known = this.#known
-    beforeWrite?.('fence')
     const { fence, isResumed } = await ensureFence(client, committed, this.#call)
     const stale = staleReason(committed, fence)
     if (stale !== undefined) return stale
@@ -244,13 +240,12 @@ export class Failover {
    * @returns whether a write is pending
    */
   async #record(fence: Fence, plan: Plan): Promise<boolean> {
-    const { client, clock, beforeWrite } = this.#input
+    const { client, clock } = this.#input
     const status = this.observed ? withObserved(plan.status, this.observed) : plan.status
     const isDue = clock.nowMs() - this.#writtenAtMs > recordEveryMs(status.workloads.length)
     const isPressing = plan.stages.length > 0 || isDue || isUrgent(this.#written, status)
     const isBehind = isChanged(this.#written, status)
     if (isBehind && isPressing) {
-      beforeWrite?.('fence status')
       this.#fence = await writeFenceStatus(client, fence, { ...status, updatedAt: clock.isoTime() }, this.#call)
       this.#written = this.#fence.status
       this.#writtenAtMs = clock.nowMs()
