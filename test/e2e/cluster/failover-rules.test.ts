@@ -3,7 +3,7 @@ import { afterAll, describe } from 'vitest'
 import type { Backend } from '../../integration/failover/harness/backend.ts'
 import { useBackends } from '../../integration/failover/harness/cluster.ts'
 import { openReal } from '../../integration/failover/harness/real.ts'
-import { isClusterSkipped } from './presence.ts'
+import { isClusterSkipped } from './skip.ts'
 
 const FILES = [
   'room-loss',
