@@ -2,8 +2,8 @@
 import { firstNames } from '../../consensus/protocol/reasons.ts'
 import { fullName } from '../../domain/failover/fence/names.ts'
 import { fitText } from '../../domain/scheduling/capacity.ts'
+import { adviceLines, roomText } from '../../report/conditions/columns.ts'
 import type { Drill } from '../agent/queries/drill.ts'
-import { adviceLines } from '../../report/conditions/columns.ts'
 
 const MAX_NAMES = 20
 
@@ -32,7 +32,7 @@ export function drillPlanText(drill: Drill, isWide: boolean): string {
     ({ proof, seconds }) => `restart ordered after about ${seconds} s, with the ${proof} proof`,
   )
   return [
-    `If room ${room} were lost now (${nodes.join(', ')}): fenced after about ${fenceSeconds} s, first restart ordered ${start}.`,
+    `If ${roomText(room)} were lost now (${nodes.join(', ')}): fenced after about ${fenceSeconds} s, first restart ordered ${start}.`,
     ...(vms.length === 0 ? [] : [downtimeText(drill)]),
     ...section('That needs an operator, because:', adviceLines(obstacles)),
     ...section('What stays down:', limited([...vmsIn('unprotected'), ...blockedPods, ...podsWith('does-not-fit')])),

@@ -46,8 +46,10 @@ export async function drillForReal({ config, room, by = '' }: RealDrill): Promis
     if (!isSafe(await plan())) return refuse('meanwhile the other rooms could not continue alone')
     const others = workloadsOf(first) - expectedVms(first).length
     const stopped = `${plural(first.vms.length, 'VM', 'VMs')} and ${plural(Math.max(0, others), 'other pod', 'other pods')}`
-    const known = first.measured ? `up to ${first.measured.toSeconds} s, as in ${first.measured.incident}` : 'a minute or more'
-    printLine(`Once more: ${stopped} stop. Expect ${known} of downtime, and then the guests' boot. To continue, type "yes":`)
+    const known = first.measured
+      ? `up to ${first.measured.toSeconds} s of downtime, as in ${first.measured.incident}`
+      : 'a minute or more of downtime'
+    printLine(`Once more: ${stopped} stop. Expect ${known}, and then the guests' boot. To continue, type "yes":`)
     if (await isOther(answers, 'yes')) return refuse('that is not "yes"')
   } finally {
     lines.close()

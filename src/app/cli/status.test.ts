@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest'
 import { statusIn } from '../../../test/support/known.ts'
 import { agent, fencing, first, heartbeat } from '../../../test/support/protocol-states.ts'
+import { watched } from '../../../test/support/watched.ts'
 import { statusText } from './status.ts'
 
 const AT_MS = 20_000
@@ -100,4 +101,15 @@ test('gives the time that is left for a rollback, which the agent that has run l
   expect(textWith()).toContain('A rollback to the previous version is possible for 24 h more')
   const silent = { node: 'b1', raisesFormatAtMs: AT_MS }
   expect(textWith({ node: 'a2', raisesFormatAtMs: AT_MS + 7_200_000 }, silent)).toContain('possible for 2 h more')
+})
+
+test('shows a silent node as silent, although it still has a vote', () => {
+  expect(statusText(watched({ silentMs: { b2: 9_000 } }), false)).toMatch(/^b2 +b +SILENT /m)
+})
+
+test('prints no proof and no command while a failover needs no operator', () => {
+  const status = watched({ membership: fencing(first, 'b1', 'b2'), silentMs: { b1: 9_000, b2: 9_000 } })
+  expect(status.overview.answer).toBe('wait')
+  expect(statusText(status, true)).toContain('nothing proves yet')
+  expect(statusText(status, false)).not.toMatch(/proves|confirm-dead/)
 })

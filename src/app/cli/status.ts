@@ -2,6 +2,7 @@
 import { stringify } from 'yaml'
 import { firstNames } from '../../consensus/protocol/reasons.ts'
 import { adviceLines, inColumns } from '../../report/conditions/columns.ts'
+import type { Condition } from '../../report/conditions/condition.ts'
 import { overviewLines } from '../../report/conditions/overview.ts'
 import { durationText } from '../../report/conditions/vm-lines.ts'
 import type { AgentStatus } from '../agent/queries/status.ts'
@@ -20,9 +21,9 @@ export function statusText(status: AgentStatus, isWide: boolean): string {
   if (overview === undefined) throw new Error('the agent is older than this command. Use its own: /var/lib/roomfence/roomfence status')
   const { lastVeto } = status
   const steps = new Set(overview.steps.map(({ next }) => next))
-  const others = conditions.filter(
-    ({ id, next, severity }) => !steps.has(next) && (isWide || severity !== 'info' || id !== 'ProofPending') && !SHOWN_ELSEWHERE.has(id),
-  )
+  // While a failover needs no operator, its pending proofs would read like orders.
+  const isDetail = ({ id, severity }: Condition): boolean => id === 'ProofPending' && (overview.answer === 'wait' || severity === 'info')
+  const others = conditions.filter((one) => !steps.has(one.next) && !SHOWN_ELSEWHERE.has(one.id) && (isWide || !isDetail(one)))
   return [
     ...overviewLines(overview, protection ?? undefined, isWide ? Infinity : MAX_VM_ROWS, isWide),
     '',
@@ -52,10 +53,12 @@ function armingLines({ isDryRun, epoch, conditions }: AgentStatus): readonly str
   ]
 }
 
-function nodeLines({ node: self, members, peers }: AgentStatus): readonly string[] {
+function nodeLines({ node: self, members, peers, overview }: AgentStatus): readonly string[] {
+  const seen = new Map(overview.site.rooms.flatMap(({ nodes }) => nodes).map(({ node, state }) => [node, state]))
   const rows = members.map(({ node, room, standing, version, lastFence, isInMaintenance }) => {
     const peer = peers.find((one) => one.node === node)
-    const state = standing === 'fenced' ? `fenced (fence-${lastFence})` : standing === 'voting' ? 'votes' : 'no vote yet'
+    const vote = standing === 'fenced' ? `fenced (fence-${lastFence})` : standing === 'voting' ? 'votes' : 'no vote yet'
+    const state = seen.get(node) === 'silent' ? 'SILENT' : seen.get(node) === 'paused' ? 'PAUSED' : vote
     // Nodes that share no volume never have a DRBD connection, which is no fault.
     const drbd = ago(peer?.storageSecondsAgo).replace(/^no$/, '-')
     const evidence = node === self ? ['answers you', ''] : [ago(peer?.heardSecondsAgo), drbd]

@@ -11,9 +11,9 @@ import { fullName } from '../../domain/failover/fence/names.ts'
 import type { Incident } from '../../domain/failover/outcome/losses.ts'
 import type { Protection } from '../../domain/failover/outcome/protection.ts'
 import type { Advice } from '../../lib/problem.ts'
-import type { RoomLoss } from '../room-loss/assess.ts'
+import { isAllInFreezeMode, type RoomLoss } from '../room-loss/assess.ts'
 import { type AgentFacts, roomLosses } from './agent-facts.ts'
-import { adviceLines, inColumns } from './columns.ts'
+import { adviceLines, inColumns, roomText } from './columns.ts'
 import type { Condition } from './condition.ts'
 import { type Site, type SiteNode, siteOf, type SiteRoom, VM_STATES } from './site.ts'
 import { durationText, incidentLines, plural, protectionLines } from './vm-lines.ts'
@@ -130,8 +130,9 @@ function underWay(known: AgentFacts, site: Site, isFenceWaiting: boolean): reado
         return proof && !proof.isProved && proof.readyAtMs !== undefined ? [proof.readyAtMs - nowMs] : []
       }),
   )
+  // In freeze mode, the storage proof comes long before the timed one.
   const restart =
-    proofInMs > 0
+    proofInMs > 0 && !isAllInFreezeMode(known.storage)
       ? `${plural(starting, 'VM restarts', 'VMs restart')} in about ${durationText(Math.ceil(proofInMs / 1_000))}.`
       : `${plural(starting, 'VM is', 'VMs are')} restarting.`
   return [...site.rooms.flatMap(fencedIn), ...(starting > 0 ? [restart] : isExecuting ? ['The failover is under way.'] : [])]
@@ -208,7 +209,10 @@ export function overviewOf(known: AgentFacts, conditions: readonly Condition[]):
   const steps = [...urgent, ...downStep]
   const answer = steps.length > 0 ? 'act' : blind === undefined ? (isUnsettled ? 'wait' : 'ok') : 'unknown'
   const rooms = site.rooms.flatMap(roomSentences)
-  const later = answer === 'ok' ? byNextStep(conditions.filter(({ severity }) => severity !== 'info')) : []
+  // The last room may not be lost, and the remedy is the return of the other one, which has a condition of its own.
+  const isLastRoom = facts.roomLosses.some(({ isFenced }) => isFenced) && conditions.some(({ id }) => id === 'AwaitingUnfence')
+  const isRepeated = ({ id }: Condition): boolean => id === 'RoomNotSurvivable' && isLastRoom
+  const later = answer === 'ok' ? byNextStep(conditions.filter((one) => one.severity !== 'info' && !isRepeated(one))) : []
   const isIdle = answer === 'wait' ? pending.length === 0 : answer === 'ok' && later.length === 0
   const summary = [
     ...(rooms.length > 0 ? rooms : ['All rooms run.']),
@@ -227,7 +231,7 @@ export function overviewOf(known: AgentFacts, conditions: readonly Condition[]):
 export function lossLines(losses: readonly RoomLoss[]): readonly string[] {
   if (losses.length === 0) return ['No room may be lost yet: roomfence has not begun. Next: roomfence init']
   return losses.flatMap(({ room, isFenced, verdict, obstacles, unknowns }) => [
-    `May room ${room} be lost now? ${isFenced ? 'It is fenced already: nothing runs there.' : VERDICT_WORDS[verdict]}`,
+    `May ${roomText(room)} be lost now? ${isFenced ? 'It is fenced already: nothing runs there.' : VERDICT_WORDS[verdict]}`,
     ...adviceLines(obstacles.length > 0 ? obstacles : unknowns),
   ])
 }

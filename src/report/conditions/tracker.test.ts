@@ -112,6 +112,7 @@ test.each([
   ['nobody is heard: this node is cut off itself', [], 1_000],
   ['the witness alone is away', ['a2', 'b1'], 1_000],
   ['the witness was away long before', ['a2'], -60_000],
+  ['the witness fails long after the room', ['a2'], 20_000],
 ])('nothing is said where %s', (_, heard, witnessUntilMs) => {
   expect(after(heard, witnessUntilMs)).toBeUndefined()
 })

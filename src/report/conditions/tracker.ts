@@ -130,8 +130,8 @@ export class WitnessRoute {
       if (nowMs - sinceMs < SETTLED_MS) continue
       const isAnswering = isWitnessInReach(state, nowMs)
       if (isAnswering && this.lostWith?.room === room) this.lostWith = undefined
-      // A witness that was already unreachable says nothing about the route.
-      if (!isAnswering && state.process.witness.answeredAtMs > sinceMs - SETTLED_MS) this.lostWith = { room, atMs: sinceMs }
+      // A witness that fell silent much earlier or later says nothing about the route.
+      if (!isAnswering && Math.abs(state.process.witness.answeredAtMs - sinceMs) < SETTLED_MS) this.lostWith = { room, atMs: sinceMs }
     }
   }
 }

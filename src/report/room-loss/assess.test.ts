@@ -101,13 +101,13 @@ test('nodes that are not heard, or stop, do not count as left', () => {
 
 test('a room that is fenced leaves the other one alone', () => {
   const membership = fencing(first, 'b1', 'b2')
-  expect(answers({ membership })).toEqual({ a: ['nothing runs in another room than a: fenced are b1,b2'], b: [] })
+  expect(answers({ membership })).toEqual({ a: ['a is the last room that runs; fenced: b1, b2'], b: [] })
 })
 
 test('a room in maintenance leaves the other one alone, with the command that ends it', () => {
   const fenced = fencing(first, 'b1', 'b2')
   const membership = { ...fenced, members: fenced.members.map((member) => ({ ...member, isInMaintenance: member.room === 'b' })) }
-  expect(answers({ membership })['a']).toEqual(['nothing runs in another room than a: in maintenance are b1,b2'])
+  expect(answers({ membership })['a']).toEqual(['a is the last room that runs; in maintenance: b1, b2'])
 })
 
 test('a room that came back and has no vote yet cannot go on alone', () => {
@@ -164,7 +164,7 @@ test('in words: a line a room, and what to do under each reason', () => {
   state.epoch.carriedUntilMs = AT_MS
   expect(lossLines(roomLosses({ ...nothing, state, nowMs: 0 }))).toEqual([
     'May room a be lost now? NO:',
-    '  - nothing runs in another room than a: fenced are b1,b2',
+    '  - a is the last room that runs; fenced: b1, b2',
     '    next: when they are repaired: roomfence unfence --node b1,b2 --by NAME',
     'May room b be lost now? It is fenced already: nothing runs there.',
   ])

@@ -28,16 +28,15 @@ const checkEach = ([first = '']: Names, resource: string): string =>
 
 /** The room must not be lost. */
 const OBSTACLES = {
-  NoOtherRoom: ([room]: Names) =>
-    say(`nothing runs in another room than ${room}: there is none`, 'give the nodes of the other room their room label'),
+  NoOtherRoom: ([room]: Names) => say(`there is no other room than ${room}`, 'give the nodes of the other room their room label'),
   OthersInMaintenance: (nodes: Names, room: string) =>
     say(
-      `nothing runs in another room than ${room}: in maintenance are ${nodes.join()}`,
+      `${room} is the last room that runs; in maintenance: ${nodes.join(', ')}`,
       `roomfence end-maintenance --node ${nodes.join()} --by NAME`,
     ),
   OthersFenced: (nodes: Names, room: string) =>
     say(
-      `nothing runs in another room than ${room}: fenced are ${nodes.join()}`,
+      `${room} is the last room that runs; fenced: ${nodes.join(', ')}`,
       `when they are repaired: roomfence unfence --node ${nodes.join()} --by NAME`,
     ),
   ControlPlaneLost: (nodes: Names, key: Component, lost: number, all: number, repairable: Names) =>

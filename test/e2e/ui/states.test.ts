@@ -15,7 +15,17 @@ import type { CheckResult } from '../../../src/report/check.ts'
 import type { Overview } from '../../../src/report/conditions/overview.ts'
 import { type Controls, createControls, expectedVms, runCommand } from '../../../src/testbed/demo/run/controls.ts'
 import { createEndings } from '../../../src/testbed/demo/run/endings.ts'
-import { A, allWrite, B, bringBack, loseRoom, nodesIn, untilReturned, vmsOn } from '../../../src/testbed/demo/run/outcomes.ts'
+import {
+  A,
+  allWrite,
+  B,
+  bringBack,
+  loseRoom,
+  nodesIn,
+  safeToUnfence,
+  untilReturned,
+  vmsOn,
+} from '../../../src/testbed/demo/run/outcomes.ts'
 import { startProgress } from '../../../src/testbed/demo/run/progress.ts'
 import { type Demo, setUp } from '../../../src/testbed/demo/run/setup.ts'
 import { DEMO_NAMESPACE } from '../../../src/testbed/stand-ins/cluster/fixtures.ts'
@@ -155,11 +165,11 @@ const FAILED_OVER: Expected = {
 const inA = (): readonly string[] => nodesIn(controls, A)
 const PINNED = 'erp-database-production-frankfurt-01'
 
-test('a healthy site', async () => {
+test('every surface shows a healthy site', async () => {
   await expectEverywhere('healthy', { ...HEALTHY, firstLine: /Nothing to do\.$/ })
 })
 
-test('a normal failover never calls an operator, and speaks of no proof', async () => {
+test('a normal failover calls no operator, and mentions no proof', async () => {
   const texts = new Set<string>()
   const read = async (): Promise<unknown> => texts.add(statusText((await surfacesOf('a2')).status, false))
   const timer = setInterval(() => void read().catch(() => {}), 2_000)
@@ -167,7 +177,7 @@ test('a normal failover never calls an operator, and speaks of no proof', async 
   await expectEverywhere('failover', { ...FAILED_OVER, nodes: inA() })
   if (screenshots) writeFileSync(join(screenshots, 'during-failover.txt'), [...texts].join('\n'))
   expect([...texts].join()).toContain('Nothing to do.')
-  expect([...texts].join()).not.toMatch(/OPERATOR IS NEEDED|proof/)
+  expect([...texts].join()).not.toMatch(/OPERATOR IS NEEDED|proof|proves|confirm-dead/)
   await savePicture('page-yes', 1_280, 890)
   await controls.powerOn(B)
   await bringBack(controls, B)
@@ -187,7 +197,7 @@ test('a real drill ends with every VM of the room, and with PASSED', async () =>
     expect((await surfacesOf(node)).status.overview.incidents[0]?.vms.length, node).toBe(lost.length)
 })
 
-test('a maintenance', async () => {
+test('every surface shows a node in maintenance', async () => {
   await controls.command('a1', ['maintenance', '--node', 'b2'], 'yes\n')
   await expectEverywhere('maintenance', {
     ...HEALTHY,
@@ -203,7 +213,7 @@ test('a maintenance', async () => {
   await expectEverywhere('after-maintenance', HEALTHY)
 })
 
-test('a silent room with fencing suspended, and then without the witness', async () => {
+test('every surface shows a silent room while fencing is suspended, and then the loss of the witness', async () => {
   await controls.command('a1', ['suspend'])
   await controls.powerOff(B)
   await expectEverywhere('silent', {
@@ -239,10 +249,14 @@ test('after fencing is resumed, the incident has the whole stall of the survivin
     expect(Math.max(...(incident?.stalls.map(({ seconds }) => seconds) ?? [])), node).toBeGreaterThan(15)
   }
   await controls.powerOn(B)
-  await bringBack(controls, B)
+  // This is the room's second loss within minutes, so an un-fence without --force would wait for the flapping back-off.
+  const nodes = nodesIn(controls, B)
+  await safeToUnfence(controls, nodes)
+  await controls.command('a1', ['unfence', '--node', nodes.join(), '--force'], 'yes\n')
+  await untilReturned(controls, nodes)
 })
 
-test('a room that is short of capacity', async () => {
+test('every surface shows a room that is short of capacity', async () => {
   const spec = { nodeSelector: { 'topology.kubernetes.io/zone': B }, domain: { devices: {}, memory: { guest: '128Mi' } } }
   demo.store.create('virtualmachines', {
     metadata: { name: PINNED, namespace: DEMO_NAMESPACE },
@@ -256,7 +270,7 @@ test('a room that is short of capacity', async () => {
   })
 })
 
-test('a VM that stays down', async () => {
+test('every surface shows a VM that stays down', async () => {
   await loseRoom(controls, B)
   await expectEverywhere('down', {
     nodes: inA(),

@@ -95,7 +95,7 @@ test('a room continues on a confirmation over the control socket, without API se
   expect(await unfence('b1')).toBe(0)
   expect(await unfence('a1')).toBe(1)
   expect(printed).toEqual([
-    expect.stringContaining('b1 not fenced (any more)'),
+    expect.stringContaining('Back in service: b1.'),
     'rejected: b1 reaches no API server, and an un-fence needs one: ask a node that does',
   ])
 })

@@ -138,8 +138,8 @@ export const unfenceNodesRequest = defineRequest({
     if (nodes.some((node) => state.epoch.fences.has(node))) return undefined
     const isWaiting = membersNamed(membership, nodes).some((member) => mayBeInQuarantine(state, member, nowMs))
     const seconds = Math.ceil(quarantineMs(proofTimesOf(state)) / 1_000)
-    const back = `Back in service: ${nodes.join(', ')}. VMs may run there within ${seconds} s. Then: roomfence rebalance --apply`
-    return `${nodes.join(', ')} not fenced (any more)${isWaiting ? `\n${back}` : ''}`
+    const wait = isWaiting ? ` VMs may run there within ${seconds} s. Then: roomfence rebalance --apply` : ''
+    return `Back in service: ${nodes.join(', ')}.${wait}`
   },
   withdrawal: (nodes) => `kubectl annotate node ${nodes.join(' ')} ${UNFENCE_ANNOTATION}-`,
 })
@@ -181,7 +181,7 @@ export const maintenanceRequest = defineRequest({
   act: ({ isOn, by }, nodes, { feed }) => feed({ kind: 'maintenance', nodes, isOn, by }),
   outcome({ isOn }, nodes, { membership }) {
     if (membersNamed(membership, nodes).some(({ isInMaintenance }) => isInMaintenance !== isOn)) return undefined
-    return `${nodes.join(', ')} ${isOn ? 'in maintenance: no workloads and no vote' : 'out of maintenance: the vote returns when it is in sync'}`
+    return `${nodes.join(', ')} ${isOn ? 'in maintenance: no workloads and no vote' : 'out of maintenance. When roomfence status shows a vote there: roomfence rebalance --apply'}`
   },
 })
 

@@ -64,7 +64,7 @@ ${parts ? incident + site : site + incident}
 ${part('later')}
 <section class="card">
 <div class="row"><h2>VMs <span class="soft" id="shown"></span></h2><div class="filters">
-<input id="search" type="search" placeholder="Name, node or reason" aria-label="Filter the VMs">
+<input id="search" type="search" placeholder="Filter" aria-label="Filter the VMs">
 <select id="kind" aria-label="Which VMs"><option value="">All</option><option value="stopped">Not running</option><option value="exposed">Not protected</option></select>
 </div></div>
 ${part('vms', ' class="scroll"')}

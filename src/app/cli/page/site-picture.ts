@@ -45,14 +45,16 @@ function nodeBox(node: SiteNode, vms: readonly SiteVm[] | undefined, isDense: bo
   }">${tiles}</ul></div>`
 }
 
-function between({ links, witness }: Site): Html {
-  const linkOf = ({ name, state }: SiteLink): Html => {
+function between({ links, witness, rooms }: Site): Html {
+  const linkOf = ({ name, kind, state }: SiteLink): Html => {
     const [tone, symbol, word] = LINK_LOOKS[state]
-    return html`<div class="link ${tone}${state === 'up' ? '' : ' broken'}"><span class="badge"><span>${name}</span> ${symbol} ${word}</span></div>`
+    return html`<div class="link ${tone}${state === 'up' ? '' : ' broken'}"><span class="badge"><span>${name}${kind === 'heartbeat' ? ' path' : ''}</span> ${symbol} ${word}</span></div>`
   }
   const look = WITNESS_LOOKS[witness]
   const isBroken = witness === 'silent' || witness === 'none'
-  return html`<div class="between"><div class="way ${look[0]}${isBroken ? ' broken' : ''}"><div class="card witness"><h3>witness</h3>${badge(look)}</div></div>${links.map(linkOf)}</div>`
+  // Whether a silent or fenced room reaches the witness is not known, so no line is drawn to it.
+  const gaps = rooms.slice(0, 2).map(({ state }, index) => (state === 'silent' || state === 'fenced' ? ` gap-${index}` : ''))
+  return html`<div class="between"><div class="way ${look[0]}${isBroken ? ' broken' : ''}${gaps.join('')}"><div class="card witness"><h3>witness</h3>${badge(look)}</div></div>${links.map(linkOf)}</div>`
 }
 
 export function sitePicture({ site, roomLosses }: Overview): Html {

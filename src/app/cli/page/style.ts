@@ -55,7 +55,7 @@ main > :empty { display: none }
 .counts b { display: block; font-size: 1.5rem; line-height: 1.2 }
 .counts .zero { background: var(--well); color: var(--soft) } .counts .zero b { font-weight: 400 }
 
-.site { display: grid; grid-template-columns: minmax(0, 1fr) 11rem minmax(0, 1fr) }
+.site { display: grid; grid-template-columns: minmax(0, 1fr) 13rem minmax(0, 1fr) }
 .room { border-top: .3rem solid var(--tone) }
 .room h2 { font-size: 1.25rem }
 .nodes { display: grid; gap: .5rem }
@@ -75,7 +75,7 @@ main > :empty { display: none }
 .witness > * + * { margin: 0 }
 .link { position: relative; font-size: .8rem }
 .link::before, .way::before { border-top: 3px solid var(--tone); content: ''; left: 0; position: absolute; right: 0; top: calc(50% - 1px) }
-.way { display: grid; position: relative }
+.way { display: grid; position: relative } .gap-0::before { left: 50% } .gap-1::before { right: 50% }
 .link.broken::before, .way.broken::before { border-top-style: dotted }
 .link .badge { border: 1px solid var(--tone); position: relative }
 
@@ -109,8 +109,9 @@ td { overflow-wrap: break-word } td:first-child { font-weight: 550 } tr { break-
   .between { gap: .3rem; grid-auto-flow: column; align-items: stretch; padding: 0 } .link { align-content: center; padding: 2rem 0 }
   .way { align-content: center } .witness { padding: .3rem .5rem }
   .link::before, .way::before { border-left: 3px solid var(--tone); border-top: 0; bottom: 0; left: 50%; right: auto; top: 0 }
-  .link.broken::before, .way.broken::before { border-left-style: dotted }
-  .link .badge { padding: .1rem .35rem; white-space: normal; overflow-wrap: normal } .link .badge span { display: block }
+  .link.broken::before, .way.broken::before { border-left-style: dotted } .way.gap-0::before { top: 50% } .way.gap-1::before { bottom: 50% }
+  .counts:has(> :nth-child(4):last-child) { grid-template-columns: 1fr 1fr }
+  .link .badge { border-radius: .5rem; font-size: .72rem; padding: .1rem .3rem; white-space: normal; overflow-wrap: normal } .link .badge span { display: block }
   .bar { grid-template-columns: minmax(0, 1fr) auto } .bar > svg { grid-column: 1 / -1; grid-row: 2; height: 1.1rem } .bar .why { grid-column: 1 / -1 }
   thead, td:empty { display: none }
   tr { border-bottom: 1px solid var(--line); display: flex; flex-wrap: wrap; gap: .1rem .7rem; padding: .45rem 0; align-items: baseline }
