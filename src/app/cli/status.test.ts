@@ -37,11 +37,11 @@ test('begins with the present, and then lists the nodes and the conditions with 
   expect(lines).not.toContain('roomsWithoutVote: []')
 })
 
-test('says plainly that the witness was never heard', () => {
+test('states that the witness was never heard', () => {
   expect(linesOf(first).join('\n')).toContain('; witness heard: no;')
 })
 
-test('says next what needs an operator, and says that once', () => {
+test('prints what needs an operator second, and only once', () => {
   const next = 'go and look; if they are off: roomfence confirm-dead --room b --by NAME'
   const lines = linesOf(first, false, { conditions: [{ id: 'NoPermit', isUrgent: true, reason: 'room b is gone', next }] })
   expect(lines.slice(1, 5)).toEqual([
@@ -53,11 +53,11 @@ test('says next what needs an operator, and says that once', () => {
   expect(lines.filter((line) => line.includes(next))).toHaveLength(1)
 })
 
-test('has every field where that is asked for', () => {
+test('prints every field with -o wide', () => {
   expect(linesOf(first, true)).toContain('node: a1')
 })
 
-test('has what the alerts send one here for', () => {
+test('prints the details that the alerts refer to', () => {
   const volume = { hasFreezeMode: false, reasons: ['fencing is dont-care'], warnings: [], unconfirmedBy: [], waitsFor: null }
   const volumes = ['pvc-1', 'pvc-2'].map((resource) => ({ ...volume, resource }))
   const lines = linesOf(first, false, {
@@ -75,7 +75,7 @@ test('has what the alerts send one here for', () => {
   )
 })
 
-test('says what operators began, by whom and since when', () => {
+test('lists the active operator actions with their author and start', () => {
   const operatorWork = [{ what: 'a2 in maintenance', by: 'ada', since: '2026-12-22T07:10:00.123Z' }, { what: 'b1 in maintenance' }]
   const lines = linesOf(first, false, { operatorWork })
   expect(lines).toContain('In force: a2 in maintenance, by ada, since 2026-12-22T07:10:00Z.')
@@ -90,7 +90,7 @@ test('names the last fence when it is over, and not before', () => {
   expect([...ofFence(fenced), ...ofFence(first)]).toEqual([])
 })
 
-test('gives the time that is left for a rollback, which the agent that has run longest ends', () => {
+test('shows the time left for a rollback, from the agent with the earliest deadline', () => {
   const made = agent('a1', { durable: { membership: first } })
   const { state } = made
   made.hear('a2', heartbeat(first), AT_MS)

@@ -200,7 +200,7 @@ const spoiled: Readonly<Record<string, readonly [level: 'warn' | 'fail', known: 
   ],
 }
 
-test('all lines pass where all is well', () => {
+test('every check passes in a healthy cluster', () => {
   const results = checkAll(healthy().known)
   expect(results.filter(({ outcome }) => outcome !== 'pass')).toEqual([])
   expect(exitCodeOf(results)).toBe(0)
@@ -215,27 +215,27 @@ test.each(checked.map(({ id }) => id))('%s gives its reason and a next step', (i
   for (const { next } of result?.findings ?? []) expect(next).not.toBe('')
 })
 
-test('a node whose label says another room than all agreed on reads how to move', () => {
+test('reports a node whose room label differs from its membership', () => {
   const known = withState((state) => void (state.self = { ...state.self, room: roomOf('b') }))()
   const result = checkAll(known).find(({ claim }) => claim === 'this node is a member and not fenced')
   expect(result?.findings).toMatchObject([{ level: 'fail', reason: 'a1 is labelled as room b, but is a member of room a' }])
 })
 
-test('a node that is not heard at all fails, and is named on no single path', () => {
+test('a completely silent node is one failure, not one for each path', () => {
   const { made, known } = healthy()
   made.state.process.contacts.delete(nodeId('b1'))
   const result = checkAll({ ...known, heardOnMs: new Map([...known.heardOnMs].filter(([key]) => !key.startsWith('b1'))) })
   expect(result.find(({ group }) => group === 'other nodes')?.findings.map(({ reason }) => reason)).toEqual(['not heard: b1'])
 })
 
-test('asks which room a storage with a hook prefers, until that is said', () => {
+test('warns until the preferred room of a storage hook is configured', () => {
   const known = { ...healthy().known, arrays: arraySites({ 'array.example.com': '/hook' }, {}) }
   expect(checkText(checkAll(known))).toContain('warn: the configuration does not say which room the storage of array.example.com prefers')
   const stated = { ...known, arrays: arraySites({ 'array.example.com': '/hook' }, { 'array.example.com': 'none' }) }
   expect(checkText(checkAll(stated))).toContain(`${checkAll(stated).length} pass`)
 })
 
-test('a warning ends with 0, a failure with 1, and each stands under its line', () => {
+test('a warning exits with 0 and a failure with 1, and each is printed under its check', () => {
   const warned = checkAll(withKnown({ isArmed: false })())
   expect(exitCodeOf(warned)).toBe(0)
   expect(checkText(warned)).toContain('‼ the watchdog is open\n    warn: no watchdog is open')

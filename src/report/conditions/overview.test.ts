@@ -64,7 +64,7 @@ test('VMs that were never read are not counted as zero', () => {
   })
 })
 
-test('an agent whose watch has failed does not say that all is well', () => {
+test('an agent whose watch has failed answers unknown', () => {
   expect(overviewOf({ shell: { inventory: { ...inventory, isOutdated: true } } }).answer).toBe('unknown')
 })
 

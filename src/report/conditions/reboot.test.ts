@@ -28,7 +28,7 @@ function obstacles({ membership = withoutWitness, heard = ['a2', 'b1', 'b2'], re
   )
 }
 
-test('a node of a healthy cluster may go, and a wrong name may not', () => {
+test('allows the reboot of a healthy member, and refuses an unknown name', () => {
   expect(obstacles({ reports: { a1: [storageEntry('b1')] } })).toEqual([])
   expect(obstacles({}, 'b7')).toEqual(['not-a-member: b7 is not a member'])
   expect(obstacles({ heard: [] })).toEqual(['unknown: a1 has no permit, so it cannot tell'])
@@ -56,7 +56,7 @@ test.each<[string, readonly StorageEntry[] | undefined, RegExp]>([
   ['has lost its third replica', [storageEntry('b1'), storageEntry('a2', { isConnected: false })], /^replicas: /],
   ['has no disk of its own', [storageEntry('b1', { isClient: true, isOwnUpToDate: false })], /^last-replica: .* pvc-1$/],
   ['has not reported', undefined, /^unknown: .* from a1$/],
-])('a node stays while a peer %s', (_, a1, obstacle) => {
+])('refuses a reboot while a peer %s', (_, a1, obstacle) => {
   expect(obstacles({ reports: { a1 } })).toEqual([expect.stringMatching(obstacle)])
 })
 
@@ -89,11 +89,11 @@ test.each<[string, NonNullable<Situation['reports']>, readonly string[]]>([
   expect(obstacles({ membership, reports })).toEqual(expected)
 })
 
-test('a resync of a volume that the node has no part in does not hold it', () => {
+test('the resync of an unrelated volume does not block a reboot', () => {
   expect(obstacles({ reports: { a1: [storageEntry('b2', { isOwnUpToDate: false })] } })).toEqual([])
 })
 
-test('a node of the datastore stays while the standby may lack writes', () => {
+test('refuses the reboot of a datastore node while the standby may lack writes', () => {
   const facts = { datastore: { isInSync: false } as NonNullable<RebootFacts['datastore']>, instanceNodes: ['a1', 'b1'] }
   expect([obstacles({ facts }), obstacles({ facts }, 'b2')]).toEqual([[expect.stringMatching(/^datastore: /)], []])
 })

@@ -77,7 +77,7 @@ test('an error in a condition is reported and does not end the agent', () => {
   expect(at(0, [])).toMatchObject([{ severity: 'fail', reason: expect.stringContaining('Example could not be evaluated') }])
 })
 
-test('a clock that is set is noticed, one that is slewed is not', () => {
+test('detects a clock step, and ignores slewing', () => {
   const steps = new ClockSteps()
   for (const [wallMs, monotonicMs] of [
     [1_000_000, 0],
@@ -103,7 +103,7 @@ function after(heard: readonly string[], witnessUntilMs: number, made: Agent = a
   return way.lostWith
 }
 
-test('a room and the witness that fall silent together are named', () => {
+test('reports a room that falls silent together with the witness', () => {
   expect(after(['a2'], 1_000)).toMatchObject({ room: 'b' })
 })
 
@@ -113,6 +113,6 @@ test.each([
   ['the witness alone is away', ['a2', 'b1'], 1_000],
   ['the witness was away long before', ['a2'], -60_000],
   ['the witness fails long after the room', ['a2'], 20_000],
-])('nothing is said where %s', (_, heard, witnessUntilMs) => {
+])('does not blame the route to the witness if %s', (_, heard, witnessUntilMs) => {
   expect(after(heard, witnessUntilMs)).toBeUndefined()
 })

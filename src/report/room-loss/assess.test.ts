@@ -49,7 +49,7 @@ function answers(scene: Scene = {}): Readonly<Record<string, readonly string[]>>
   return Object.fromEntries(losses.map(({ room, obstacles }) => [room, obstacles.map(({ reason }) => reason)]))
 }
 
-test('each room may be lost where both are well, with a witness', () => {
+test('either room of a healthy cluster with a witness may be lost', () => {
   expect(answers()).toEqual({ a: [], b: [] })
 })
 
@@ -59,11 +59,11 @@ test('before genesis there is no room', () => {
   expect(lossLines([])[0]).toContain('roomfence init')
 })
 
-test('without a permit the agent does not claim to know', () => {
+test('an agent without a permit cannot tell', () => {
   expect(answers({ hasPermit: false })['b']).toEqual(['a1 has no permit, so it cannot tell'])
 })
 
-test('suspended fencing speaks against both', () => {
+test('no room may be lost while fencing is suspended', () => {
   const membership = change(first, { fencingPausedBy: 'ada' })
   expect(answers({ membership })).toEqual({ a: ['fencing is suspended by ada'], b: ['fencing is suspended by ada'] })
 })
@@ -77,12 +77,12 @@ test('no room may be lost while the witness has a vote and does not answer', () 
   expect(answers({ isWitnessLost: true })).toEqual({ a: ['the witness does not answer a1'], b: ['the witness does not answer a1'] })
 })
 
-test('a witness that went back to an old version does not count', () => {
+test('a witness with a rolled-back register has no vote', () => {
   const set = ({ state }: Agent): void => void (state.process.witness.isStale = true)
   expect(answers({ set })['b']).toEqual(['the witness answers, and has no vote yet'])
 })
 
-test('without a witness only the other room than the preferred one may be lost', () => {
+test('without a witness, the preferred room may not be lost', () => {
   const membership: Membership = { ...first, witness: null }
   expect(answers({ membership })).toEqual({ a: ['there is no witness, and the others have too few votes without one'], b: [] })
 })
@@ -94,30 +94,30 @@ test('nodes in dry run vote for no fence', () => {
   })
 })
 
-test('nodes that are not heard, or stop, do not count as left', () => {
+test('silent and stopping nodes do not count as survivors', () => {
   expect(answers({ silent: ['b1', 'b2'] })['a']).toEqual(['b1,b2 would not vote: not heard'])
   expect(answers({ stating: { isLeaving: true } })['a']).toEqual(['b1,b2 would not vote: its agent stops'])
 })
 
-test('a room that is fenced leaves the other one alone', () => {
+test('the last room may not be lost while the other is fenced', () => {
   const membership = fencing(first, 'b1', 'b2')
   expect(answers({ membership })).toEqual({ a: ['a is the last room that runs; fenced: b1, b2'], b: [] })
 })
 
-test('a room in maintenance leaves the other one alone, with the command that ends it', () => {
+test('the last room may not be lost while the other is in maintenance', () => {
   const fenced = fencing(first, 'b1', 'b2')
   const membership = { ...fenced, members: fenced.members.map((member) => ({ ...member, isInMaintenance: member.room === 'b' })) }
   expect(answers({ membership })['a']).toEqual(['a is the last room that runs; in maintenance: b1, b2'])
 })
 
-test('a room that came back and has no vote yet cannot go on alone', () => {
+test('a returned room without a vote cannot continue alone', () => {
   const membership = unfencing(fencing(first, 'b1', 'b2'), 'b1', 'b2')
   expect(answers({ membership })).toEqual({ a: ['room b has no vote'], b: [] })
   const alone = answers({ membership, silent: ['a2'], isWitnessLost: true })
   expect(alone['b']).toEqual(['a2 would not vote: not heard', 'the witness does not answer a1'])
 })
 
-test('who is left must reach an API server', () => {
+test('a survivor must reach an API server', () => {
   expect(answers({ stating: { isApiReachable: false } })).toEqual({
     a: ['none of b1,b2 reaches an API server, so nothing would start there'],
     b: [],
@@ -134,7 +134,7 @@ test('a node without a watchdog proves nothing, unless all volumes have freeze m
   expect(answers({ stating, facts: { storage: storage(true, true) } })['b']).toEqual([])
 })
 
-test('a replica that the other end has not confirmed could not take over for it', () => {
+test('a replica that its writer has not confirmed cannot take over', () => {
   const volume = { resource: 'vm-1', role: 'Secondary', isFrozen: false, hasFreezeMode: true, reasons: [], warnings: [], waitsFor: '' }
   const storage = (unconfirmedBy: readonly string[]) => ({ volumes: [{ ...volume, unconfirmedBy }] })
   expect(answers({ facts: { storage: storage(['b1']) } })).toEqual({
@@ -152,14 +152,14 @@ test('a room may not be lost while a volume that is written there has no current
   expect(answers({ facts: { storage: storage('a2', 'b1') } })).toEqual({ a: [], b: [] })
 })
 
-test('pods that would find no node speak against the loss of their room', () => {
+test('a room may not be lost if its pods would find no node', () => {
   expect(answers({ facts: { count: counted({ problems: { b: [problem('NoCapacity', ['shop/db'], 3, 'b')] } }) } })).toEqual({
     a: [],
     b: ['3 pods would find no node: shop/db and more'],
   })
 })
 
-test('in words: a line a room, and what to do under each reason', () => {
+test('prints one line for each room, and a next step under each reason', () => {
   const { state } = agent('a1', { durable: { membership: fencing(first, 'b1', 'b2') } })
   state.epoch.carriedUntilMs = AT_MS
   expect(lossLines(roomLosses({ ...nothing, state, nowMs: 0 }))).toEqual([

@@ -11,7 +11,7 @@ import { watched } from '../../support/watched.ts'
 
 const NODES = ['a1', 'a2', 'b1', 'b2']
 
-test('it fits every width, and its table can be filtered', async () => {
+test('the page of 1,000 VMs fits every width, and its table can be filtered', async () => {
   const vms = Array.from({ length: 1_000 }, (_, index) => [`${'a-very-long-name-'.repeat(index % 4)}vm-${index}`, NODES[index % 4] ?? ''])
   const shell = { inventory: inventoryOf(Object.fromEntries(vms)), reported: () => [] }
   const { overview } = watched({ silentMs: { b2: 9_000 }, shell })

@@ -80,11 +80,11 @@ beforeAll(async () => {
 })
 afterAll(() => rmSync(home, { recursive: true, force: true, maxRetries: 3 }))
 
-test('the run ended well', () => {
+test('the observer finds no violation', () => {
   expect(result.wrongs, result.lines.join('\n')).toEqual([])
 })
 
-test('the page answers what is so: yes, not yet, no with the command, and yes again', () => {
+test('the page answers yes, not yet, no with the command, and yes again', () => {
   let from = 0
   for (const { answer, text } of expected) {
     const place = moments.findIndex((moment, at) => at >= from && moment.answer === answer && moment.text.includes(text))
@@ -95,12 +95,12 @@ test('the page answers what is so: yes, not yet, no with the command, and yes ag
   expect(foreign, 'what the page loads beside itself').toEqual([])
 })
 
-test('no line of an agent has a field twice, and each has its level as a word', () => {
+test('log lines have no duplicate fields, and name their level', () => {
   expect(logged.length).toBeGreaterThan(100)
   expect(logged.filter((line) => JSON.stringify(JSON.parse(line)) !== line || !/^\{"level":"[a-z]+"/.test(line))).toEqual([])
 })
 
-test('every series of an agent says whose it is', () => {
+test('every series of an agent has its node and room as labels', () => {
   const all = found.get(OF_AGENTS) ?? []
   expect(all.length).toBeGreaterThan(300)
   expect(all.filter(({ metric }) => !NODES.includes(metric['agent_node'] ?? '') || !metric['agent_room']?.startsWith('room-'))).toEqual([])

@@ -23,7 +23,7 @@ interface Observed {
 const { groups } = parse(textOf(RULES_FILE)) as { groups: readonly { readonly rules: readonly Rule[] }[] }
 const alerts = groups.flatMap(({ rules }) => rules.map(({ alert }) => alert))
 
-test('each alert has its case: it does not fire, fires, and is over', () => {
+test('each alert has a test in which it is inactive, fires and resolves', () => {
   const { tests } = parse(textOf('test/integration/alerts/each-alert.yaml')) as { tests: readonly Observed[] }
   expect(tests.map(({ name }) => name)).toEqual(alerts)
   for (const { name, promql_expr_test: asked } of tests) {
@@ -35,7 +35,7 @@ test('each alert has its case: it does not fire, fires, and is over', () => {
   }
 })
 
-test('each alert has its entry in the runbook: what it means, and what to do', () => {
+test('each alert has a runbook entry with its meaning and its remedy', () => {
   const entries = textOf('docs/runbook.md')
     .split(/^#{2,3} /m)
     .filter((entry) => entry.startsWith('Roomfence'))

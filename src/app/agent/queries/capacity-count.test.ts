@@ -56,8 +56,8 @@ function countOf(more: { readonly membership?: Membership; readonly isFailing?: 
   return { count, at, asked, valueOf, metrics }
 }
 
-describe('the count of capacity', () => {
-  test('measures for each room what its loss would move, what would be free, and how many pods would find no node', async () => {
+describe('the capacity count', () => {
+  test('measures the moving, free and unplaced pods of each room', async () => {
     const { at, valueOf } = countOf()
     await at(0)
     await at(10_000)
@@ -70,7 +70,7 @@ describe('the count of capacity', () => {
     expect(await valueOf('unplaced_pods', 'room-a')).toBe(1)
   })
 
-  test('asks the API server for two lists every five minutes, and for nothing between', async () => {
+  test('lists nodes and pods only every five minutes', async () => {
     const { at, asked } = countOf()
     await at(0)
     expect(asked).toEqual([])
@@ -95,7 +95,7 @@ describe('the count of capacity', () => {
     }
   })
 
-  test('asks for nothing and shows nothing where it is another agent’s turn', async () => {
+  test('reads and exports nothing on an agent that is not the coordinator', async () => {
     const { at, asked, valueOf } = countOf()
     await at(0, false)
     await at(1_000_000, false)
@@ -107,7 +107,7 @@ describe('the count of capacity', () => {
     expect(await valueOf('moving_pods', 'room-b')).toBeUndefined()
   })
 
-  test('shows no room when the other is fenced: nobody fences the last one', async () => {
+  test('exports nothing for the last room that runs', async () => {
     const membership = { ...start, members: withStanding(start, [nodeId('b1')], 'fenced') }
     const { at, valueOf, asked } = countOf({ membership })
     await at(0)
@@ -116,7 +116,7 @@ describe('the count of capacity', () => {
     expect(await valueOf('moving_pods', 'room-a')).toBeUndefined()
   })
 
-  test('that fails is counted as failed, and tried again at its next time', async () => {
+  test('records a failure, and retries after the interval', async () => {
     const { at, asked, metrics } = countOf({ isFailing: true })
     await at(0)
     await at(10_000)

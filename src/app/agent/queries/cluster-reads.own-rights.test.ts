@@ -8,7 +8,7 @@ afterEach(async () => {
   for (const end of endings.splice(0)) await end()
 })
 
-test('names what a role lacks, and nothing where no API server answers', async () => {
+test('lists the missing rights, and returns nothing without an API server', async () => {
   const bed = await createFailoverBed({ token: { name: 'system:serviceaccount:roomfence:roomfence', groups: [] } })
   endings.push(async () => bed.close())
   const { signal } = new AbortController()

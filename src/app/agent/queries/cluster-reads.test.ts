@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { fenceOfRoomB } from '../../../../test/support/watched.ts'
 import { createFencesRead } from './cluster-reads.ts'
 
-test('many who watch cost one call every two seconds, and what was read last stays while no API server answers', async () => {
+test('readers share one call every two seconds, and get the last result during an API outage', async () => {
   let nowMs = 0
   let asked = 0
   let isAway = false

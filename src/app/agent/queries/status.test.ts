@@ -12,7 +12,7 @@ test('an agent that waits for genesis is ready, and says so', () => {
   expect(text).toContain('roomfence init')
 })
 
-test('a node without a permit is not ready: a bad version would pause the next one, too', () => {
+test('a node without a permit is not ready, which stops a bad rollout', () => {
   const made = agent('a1')
   made.give({ kind: 'tick' }, 100)
   expect(readinessOf(made.state, 100)).toMatchObject({ isReady: false, text: expect.stringContaining('missing are a2, b1, b2') })
@@ -20,7 +20,7 @@ test('a node without a permit is not ready: a bad version would pause the next o
   expect(readinessOf(made.state, 100)).toEqual({ isReady: true, text: 'ok' })
 })
 
-test('a fenced node is ready when its kill is verified: an update goes on while a room is down', () => {
+test('a fenced node is ready once its kill is verified, so a rollout continues while a room is down', () => {
   const made = agent('b1', { durable: { membership: fencing(first, 'b1', 'b2') } })
   made.give({ kind: 'tick' }, 100)
   expect(readinessOf(made.state, 100).isReady).toBe(false)
@@ -51,7 +51,7 @@ test('a room that runs without a vote is reported with the nodes that are missin
   })
 })
 
-test('volumes that a room has no current replica of are counted, and none for a room that is lost', async () => {
+test('counts the volumes without a current replica in each room that is not fenced', async () => {
   const volume = (role: string, ...currentPeers: readonly string[]) => ({ role, currentPeers, resource: 'pvc', reasons: [], warnings: [] })
   const volumes = [
     volume('Primary', 'b1'),
@@ -72,7 +72,7 @@ test('volumes that a room has no current replica of are counted, and none for a 
   expect(await shown(fencing(first, 'b1', 'b2'))).toEqual([])
 })
 
-test('a node that was taken out for good is no alarm', async () => {
+test('a removed node counts neither as fenced nor as in maintenance', async () => {
   const fence = fencing(first, 'b1', 'b2')
   const membership = nextEpoch(fence, { members: withMaintenance(fence, [nodeId('b1')], true), cause: { kind: 'no-op' } })
   const made = agent('a1', { durable: { membership } })

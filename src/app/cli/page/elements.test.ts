@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { html } from './elements.ts'
 
-test('what the cluster names stays text, and what was made here stays HTML', () => {
+test('a template escapes its values, but not nested templates', () => {
   const name = `<img src=x onerror="alert('1')">&`
   expect(html`<p title="${name}">${name}</p>`.text).toBe(
     `<p title="&lt;img src=x onerror=&quot;alert(&#39;1&#39;)&quot;&gt;&amp;">&lt;img src=x onerror=&quot;alert(&#39;1&#39;)&quot;&gt;&amp;</p>`,

@@ -31,7 +31,7 @@ test('a link opens the page once, in one browser', async () => {
   expect([opened, server.link() === link]).toEqual([1, false])
 })
 
-test('from elsewhere it goes by TLS, and the cookie stays there', async () => {
+test('with TLS, the session cookie is secure', async () => {
   const authority = createAuthority('test')
   const { certificatePem: cert, keyPem: key } = authority.server('page', ['127.0.0.1'])
   const secure = await servePage({ host: '127.0.0.1', port: 0, tls: { cert, key }, onOpened: () => undefined })
@@ -43,7 +43,7 @@ test('from elsewhere it goes by TLS, and the cookie stays there', async () => {
   await secure.stop()
 })
 
-test('a browser is sent what changed, and a sign of life when nothing did', async () => {
+test('a browser receives only the changed parts, or an empty update', async () => {
   const live = await get('/live', await open())
   const reader = live.body?.pipeThrough(new TextDecoderStream()).getReader()
   const next = async (): Promise<string> => (await reader?.read())?.value ?? ''
