@@ -47,12 +47,17 @@ export async function scrape(directory: string, nodes: readonly string[]): Promi
   const folder = join(directory, 'prometheus')
   mkdirSync(folder)
   const witness = new URL(agents[0]?.witness.url ?? 'https://127.0.0.1')
+  const targets = agents.map(({ observe }) => `${observe.host}:${observe.port}`)
   const configuration = {
     global: { scrape_interval: '1s', scrape_timeout: '900ms' },
     scrape_configs: [
       {
         job_name: 'roomfence',
-        static_configs: [{ targets: agents.map(({ observe }) => `${observe.host}:${observe.port}`), labels: { cluster: 'demo' } }],
+        // The first agent also stands in for a second cluster with the same names of rooms and fences.
+        static_configs: [
+          { targets, labels: { cluster: 'demo' } },
+          { targets: targets.slice(0, 1), labels: { cluster: 'twin' } },
+        ],
       },
       {
         job_name: 'roomfence-witness',

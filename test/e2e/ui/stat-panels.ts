@@ -36,14 +36,14 @@ function loadLibrary(folder: string) {
 const loaded = GRAFANA_DATA === undefined ? undefined : loadLibrary(GRAFANA_DATA)
 
 /** By panel title, each value as `name: text (colour)`. */
-export async function statPanels(query: Query): Promise<Readonly<Record<string, readonly string[]>>> {
+export async function statPanels(query: Query, clusters = 'demo'): Promise<Readonly<Record<string, readonly string[]>>> {
   const { library, rxjs } = loaded ?? {}
   const theme = library.createTheme()
   const colours = new Map(
     ['green', 'red', 'orange', 'yellow', 'blue', 'gray'].map((name) => [theme.visualization.getColorByName(name), name]),
   )
   const valuesOf = async ({ targets, transformations, fieldConfig, options }: Panel): Promise<readonly string[]> => {
-    const samples = await query(targets[0]?.expr.replaceAll(/"\$\w+"/g, '".*"') ?? '')
+    const samples = await query(targets[0]?.expr.replaceAll('$cluster', clusters).replaceAll(/"\$\w+"/g, '".*"') ?? '')
     // The table format of the Prometheus data source: one text field for each label, and the value.
     const labels = Object.keys(samples[0]?.metric ?? {}).map((name) => ({
       name,

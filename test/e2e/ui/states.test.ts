@@ -288,6 +288,14 @@ test('every surface shows a VM that stays down', async () => {
   ).toEqual([`${DEMO_NAMESPACE}/${PINNED}`])
 })
 
+test.runIf(GRAFANA_DATA)('the dashboard keeps two clusters apart', async () => {
+  const panels = await statPanels(scraping.instant, '.*')
+  const ofDemo = [...rooms('runs (green)', 'FENCED (red)'), 'demo: 1 (red)']
+  expect([...(panels['Rooms'] ?? []), ...(panels['VMs not running'] ?? [])].sort()).toEqual(
+    [...ofDemo, ...ofDemo.map((value) => value.replace('demo', 'twin'))].sort(),
+  )
+})
+
 test('the report of the newest incident is one file that loads nothing, and its policy allows its style', async () => {
   const file = join(screenshots ?? directory, 'report.html')
   writeFileSync(file, (await runCommand(demo, 'a2', ['explain', '--html'])).lines.join('\n'))

@@ -2,13 +2,13 @@ import type { IncomingMessage } from 'node:http'
 import { request } from 'node:https'
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import { createAuthority } from '../../../lib/tls.ts'
-import { type PageServer, servePage } from './serve.ts'
+import { PageServer } from './serve.ts'
 
 let server: PageServer
 let opened = 0
 beforeEach(async () => {
   opened = 0
-  server = await servePage({ host: '127.0.0.1', port: 0, tls: undefined, onOpened: () => void (opened += 1) })
+  server = await new PageServer({ host: '127.0.0.1', port: 0, tls: undefined, onOpened: () => void (opened += 1) }).listen()
 })
 afterEach(async () => server.stop())
 
@@ -34,7 +34,7 @@ test('a link opens the page once, in one browser', async () => {
 test('with TLS, the session cookie is secure', async () => {
   const authority = createAuthority('test')
   const { certificatePem: cert, keyPem: key } = authority.server('page', ['127.0.0.1'])
-  const secure = await servePage({ host: '127.0.0.1', port: 0, tls: { cert, key }, onOpened: () => undefined })
+  const secure = await new PageServer({ host: '127.0.0.1', port: 0, tls: { cert, key }, onOpened: () => undefined }).listen()
   const { promise, resolve, reject } = Promise.withResolvers<IncomingMessage>()
   request({ host: '127.0.0.1', port: secure.port, path: secure.link(), ca: authority.certificatePem }, resolve).on('error', reject).end()
   const answer = await promise

@@ -24,16 +24,6 @@ export interface PageServerOptions {
   readonly onOpened: () => void
 }
 
-export interface PageServer {
-  readonly port: number
-  /** Path and query of the link that opens the page in one browser. */
-  readonly link: () => string
-  readonly hasWatchers: () => boolean
-  /** Sends each browser what it has not been sent yet. */
-  readonly show: (parts: Readonly<Record<string, string>>) => void
-  readonly stop: () => Promise<void>
-}
-
 const MAX_CONNECTIONS = 64
 const COOKIE = 'roomfence'
 const HEADERS = {
@@ -47,61 +37,75 @@ const token = (): string => randomBytes(24).toString('base64url')
 const sessionOf = ({ headers }: IncomingMessage): string =>
   new Map((headers.cookie ?? '').split('; ').map((pair) => pair.split('=', 2) as [string, string])).get(COOKIE) ?? ''
 
-export async function servePage({ host, port, tls, onOpened }: PageServerOptions): Promise<PageServer> {
-  const sessions = new Set<string>()
-  const watchers = new Map<ServerResponse, Map<string, string>>()
-  let once = token()
+function answer(response: ServerResponse, status: number, body: string, headers: Readonly<Record<string, string>> = {}): void {
+  response.writeHead(status, { ...HEADERS, 'content-type': 'text/html; charset=utf-8', ...headers })
+  response.end(body)
+}
 
-  const answer = (response: ServerResponse, status: number, body: string, headers: Readonly<Record<string, string>> = {}): void => {
-    response.writeHead(status, { ...HEADERS, 'content-type': 'text/html; charset=utf-8', ...headers })
-    response.end(body)
+export class PageServer {
+  /** Known after `listen`. */
+  port = 0
+  readonly #options: PageServerOptions
+  readonly #server
+  readonly #sessions = new Set<string>()
+  /** For each browser, the parts that it was sent. */
+  readonly #watchers = new Map<ServerResponse, Map<string, string>>()
+  #once = token()
+
+  constructor(options: PageServerOptions) {
+    const listener = this.#handle.bind(this)
+    this.#options = options
+    this.#server = options.tls ? createSecure({ ...options.tls, minVersion: 'TLSv1.2' }, listener) : createPlain(listener)
+    this.#server.maxConnections = MAX_CONNECTIONS
   }
-  const watch = (response: ServerResponse): void => {
-    response.writeHead(200, { ...HEADERS, 'content-type': 'text/event-stream' })
-    response.write('retry: 1000\n\n')
-    watchers.set(response, new Map())
-    response.on('close', () => watchers.delete(response))
+
+  async listen(): Promise<this> {
+    this.port = await listenOn(this.#server, { host: this.#options.host, port: this.#options.port })
+    return this
   }
-  const listener = (request: IncomingMessage, response: ServerResponse): void => {
+
+  /** Path and query of the link that opens the page in one browser. */
+  link(): string {
+    return `/?once=${this.#once}`
+  }
+
+  hasWatchers(): boolean {
+    return this.#watchers.size > 0
+  }
+
+  /** Sends each browser what it has not been sent yet. */
+  show(parts: Readonly<Record<string, string>>): void {
+    for (const [response, sent] of this.#watchers) {
+      const changed = Object.entries(parts).filter(([id, part]) => sent.get(id) !== part)
+      for (const [id, part] of changed) sent.set(id, part)
+      // Empty updates show the browser that the connection is alive.
+      response.write(`data: ${JSON.stringify(Object.fromEntries(changed))}\n\n`)
+    }
+  }
+
+  async stop(): Promise<void> {
+    await new Promise((resolve) => this.#server.close(resolve).closeAllConnections())
+  }
+
+  #handle(request: IncomingMessage, response: ServerResponse): void {
     const { pathname, searchParams } = new URL(request.url ?? '/', 'http://localhost')
-    if (request.method !== 'GET') return answer(response, 405, 'This page is only read.')
-    if (pathname === '/' && searchParams.get('once') === once) {
+    if (request.method !== 'GET') return answer(response, 405, 'This page is read-only.')
+    if (pathname === '/' && searchParams.get('once') === this.#once) {
       const session = token()
-      sessions.add(session)
-      once = token()
-      onOpened()
-      const cookie = `${COOKIE}=${session}; Path=/; HttpOnly; SameSite=Lax${tls ? '; Secure' : ''}`
+      this.#sessions.add(session)
+      this.#once = token()
+      this.#options.onOpened()
+      const cookie = `${COOKIE}=${session}; Path=/; HttpOnly; SameSite=Lax${this.#options.tls ? '; Secure' : ''}`
       return answer(response, 303, '', { location: '/', 'set-cookie': cookie })
     }
-    if (!sessions.has(sessionOf(request)))
-      return answer(
-        response,
-        403,
-        'This link was used already, or is from before. Take the newest that <code>roomfence ui</code> has printed.',
-      )
-    if (pathname === '/live') return watch(response)
-    return pathname === '/' ? answer(response, 200, documentOf()) : answer(response, 404, 'There is one page: <a href="/">here</a>.')
-  }
-  const server = tls ? createSecure({ ...tls, minVersion: 'TLSv1.2' }, listener) : createPlain(listener)
-  server.maxConnections = MAX_CONNECTIONS
-  const listeningAt = await listenOn(server, { host, port })
-  return {
-    port: listeningAt,
-    link: () => `/?once=${once}`,
-    hasWatchers: () => watchers.size > 0,
-    show: (parts) => {
-      for (const [response, sent] of watchers) {
-        const changed = Object.entries(parts).filter(([id, part]) => sent.get(id) !== part)
-        for (const [id, part] of changed) sent.set(id, part)
-        // Empty updates show the browser that the connection is alive.
-        response.write(`data: ${JSON.stringify(Object.fromEntries(changed))}\n\n`)
-      }
-    },
-    stop: () =>
-      new Promise((resolve) => {
-        server.close(() => resolve())
-        server.closeAllConnections()
-      }),
+    if (!this.#sessions.has(sessionOf(request)))
+      return answer(response, 403, 'This link was used already. Open the newest one that <code>roomfence ui</code> has printed.')
+    if (pathname === '/') return answer(response, 200, documentOf())
+    if (pathname !== '/live') return answer(response, 404, 'There is one page: <a href="/">here</a>.')
+    response.writeHead(200, { ...HEADERS, 'content-type': 'text/event-stream' })
+    response.write('retry: 1000\n\n')
+    this.#watchers.set(response, new Map())
+    response.on('close', () => this.#watchers.delete(response))
   }
 }
 
@@ -156,7 +160,7 @@ export async function runPage(options: PageOptions): Promise<{ readonly stop: ()
   const tls = credentials && { cert: credentials.certificatePem, key: credentials.keyPem }
   const printLink = (): void =>
     printLine(`${tls ? 'https' : 'http'}://${isIPv6(listen) ? `[${listen}]` : listen}:${server.port}${server.link()}`)
-  const server = await servePage({
+  const server: PageServer = await new PageServer({
     host: listen,
     port,
     tls,
@@ -164,7 +168,7 @@ export async function runPage(options: PageOptions): Promise<{ readonly stop: ()
       printLine('Opened. For one more browser:')
       printLink()
     },
-  })
+  }).listen()
   if (tls) printLine(`Your browser does not know the certificate. Its SHA-256 fingerprint: ${new X509Certificate(tls.cert).fingerprint256}`)
   printLine('Open this link. It works once; Ctrl-C ends the page:')
   printLink()
