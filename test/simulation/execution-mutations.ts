@@ -101,7 +101,7 @@ export const mutationsOfDeeds: readonly Mutation[] = [
   {
     name: 'a fence that an API server rollback erased is not written again',
     edits: [
-      edit('app/agent/fences/coordinator.ts#Coordinator.noticeApi', 'this.failovers.repeatAll()', ''),
+      edit('app/agent/fences/coordinator.ts#Coordinator.noticeApi', 'this.failovers.onApiReturned()', ''),
       edit('app/agent/fences/fenced-nodes.ts#FencedNodes.noticeLostTaint', 'this.#failovers.repeat(lastFence)', ''),
     ],
     caughtBy: 'P5 nothing forgotten',

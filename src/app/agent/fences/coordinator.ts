@@ -109,7 +109,7 @@ export class Coordinator {
     if (!isApiReachable) this.failovers.onApiUnreachable()
     if (isApiReachable && !this.#wasApiReachable) {
       this.#unfencing.expectLeftovers()
-      this.failovers.repeatAll()
+      this.failovers.onApiReturned()
     }
     this.#wasApiReachable = isApiReachable
   }

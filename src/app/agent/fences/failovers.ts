@@ -34,8 +34,8 @@ export class Failovers {
   readonly #env: Env
   readonly #ports: FailoverPorts
   readonly #running = new Map<number, Failover>()
-  /** The fences that need no further run. */
-  readonly #finished = new Set<number>()
+  /** The fences that need no further run, each with the last membership epoch for which that holds. */
+  readonly #finished = new Map<number, number>()
   /** The finished fences that ran to completion. */
   readonly #completed = new Set<number>()
   /** The fences that were learned since this agent started. */
@@ -106,7 +106,9 @@ export class Failovers {
     this.#finished.delete(epoch)
   }
 
-  repeatAll(): void {
+  /** The API server may have been rolled back, so completed fences run again. Running ones end their back-off. */
+  onApiReturned(): void {
+    for (const failover of this.#running.values()) failover.endBackoff()
     for (const epoch of this.#completed) this.#finished.delete(epoch)
   }
 
@@ -117,7 +119,7 @@ export class Failovers {
   }
 
   ensureStarted(membership: Membership, epoch: number): void {
-    if (this.#running.has(epoch) || this.#finished.has(epoch)) return
+    if (this.#running.has(epoch) || membership.epoch <= (this.#finished.get(epoch) ?? -1)) return
     const { state, configuration, log, metrics } = this.#env
     const about = { ...this.#learned.get(epoch), carriedOutBy: state().self.node, isDryRun: configuration.isDryRun }
     const committed = committedFence(membership, epoch, about)
@@ -128,7 +130,8 @@ export class Failovers {
     failover.done.then(
       (result) => {
         this.#running.delete(epoch)
-        if (result.outcome !== 'stopped') this.#finished.add(epoch)
+        // A later fence may have taken only one of its nodes. The next membership shows which are left.
+        if (result.outcome !== 'stopped') this.#finished.set(epoch, result.outcome === 'superseded' ? membership.epoch : Infinity)
         if (result.outcome === 'finished' && !committed.isDryRun) {
           this.#completed.add(epoch)
           this.#observeDuration(metrics.fenceSeconds, epoch)

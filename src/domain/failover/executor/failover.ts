@@ -86,6 +86,7 @@ export class Failover {
   /** Since when each subject of the plans waits. */
   #sinceMs: ReadonlyMap<string, number> = new Map()
   #backoffMs = FIRST_BACKOFF_MS
+  #backoff: AbortController | undefined
 
   constructor(input: FailoverInput) {
     const { client, clock, committed, config, onProgress } = input
@@ -119,7 +120,13 @@ export class Failover {
     this.#pace.poke()
   }
 
+  /** Retries at once, unless the API server has asked for the wait. */
+  endBackoff(): void {
+    this.#backoff?.abort('the API server is back')
+  }
+
   stop(): void {
+    this.endBackoff()
     this.#stopping.abort('stopped')
   }
 
@@ -327,8 +334,10 @@ export class Failover {
     const { clock, onProgress } = this.#input
     const retryInMs = askedMs || this.#backoffMs
     onProgress({ kind: 'api-unavailable', reason, retryInMs })
-    if (!askedMs) this.#backoffMs = Math.min(MAX_BACKOFF_MS, this.#backoffMs * 2)
-    await clock.sleep(retryInMs, this.#stopping.signal)
+    if (askedMs || this.#stopping.signal.aborted) return clock.sleep(retryInMs, this.#stopping.signal)
+    this.#backoffMs = Math.min(MAX_BACKOFF_MS, this.#backoffMs * 2)
+    this.#backoff = new AbortController()
+    await clock.sleep(retryInMs, this.#backoff.signal)
   }
 }
 
