@@ -104,4 +104,16 @@ export const keptMutations: readonly DirectedMutation[] = [
     caughtBy: 'P4 no stale start',
     ...replayed('hostile 219947'),
   },
+  {
+    name: 'a fence is abandoned when a later fence takes one of its nodes',
+    edits: [edit('app/agent/fences/failovers.ts#Failovers.ensureStarted', "result.outcome === 'superseded'", 'false')],
+    caughtBy: 'P7 no stall',
+    ...replayed('hostile 30000418'),
+  },
+  {
+    name: 'a failover waits out its back-off although the API server is back',
+    edits: [edit('app/agent/fences/failovers.ts#Failovers.onApiReturned', 'failover.endBackoff()', 'void failover')],
+    caughtBy: 'P7 no stall',
+    ...replayed('hostile 30000002'),
+  },
 ]
