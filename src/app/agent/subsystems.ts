@@ -12,7 +12,7 @@ import { createDatastore } from '../../domain/datastore/runtime/datastore.ts'
 import { instanceNodesOf } from '../../domain/datastore/runtime/voting.ts'
 import { LocalDrbd } from '../../domain/drbd/drbdsetup.ts'
 import type { Alarm } from '../../domain/drbd/alarms.ts'
-import { createHost } from '../../domain/drbd/runtime/host.ts'
+import { DrbdHost } from '../../domain/drbd/runtime/host.ts'
 import { PodVolumes } from '../../domain/drbd/runtime/pod-volumes.ts'
 import { StorageRuntime } from '../../domain/drbd/runtime/storage.ts'
 import type { Env } from '../../domain/env.ts'
@@ -91,7 +91,7 @@ export function createSubsystems(context: AgentContext): Subsystems {
         ...events,
         configuration: configuration.drbd,
         drbd: new LocalDrbd(configuration.drbd, { nowMs }),
-        host: createHost({ ...configuration, nowMs }),
+        host: new DrbdHost(configuration),
         hasPod: (resource) => pods.has(resource),
         priorities: pods,
         store: opened.replicaStore,

@@ -5,7 +5,7 @@ import { withCounters } from './counters.ts'
 import { CommandRunner } from './execute.ts'
 import { EventFollower } from './follower.ts'
 import { named, type Resource, reusing } from './model.ts'
-import { createNamespaces } from './namespaces.ts'
+import { Namespaces } from './namespaces.ts'
 import { trackNewConnections } from './new-connections.ts'
 import { parseShow, type ShownResource } from './show.ts'
 import { parseStatus } from './status.ts'
@@ -113,7 +113,7 @@ export class LocalDrbd implements Drbd {
     const { program, timeoutMs = 5_000, hostProc = '/proc', readEveryMs } = configuration
     this.#configuration = configuration
     this.#nowMs = nowMs
-    this.#runner = new CommandRunner(program, timeoutMs, createNamespaces(hostProc, nowMs))
+    this.#runner = new CommandRunner(program, timeoutMs, new Namespaces(hostProc, nowMs))
     this.#follower = new EventFollower(program, (resources) => void this.#request(resources))
     this.#timer = setInterval(() => this.#poll(), readEveryMs)
     void this.refresh()

@@ -12,15 +12,6 @@ const LIMITS: ProgramLimits = { timeoutMs: 5_000, outputLimitBytes: 4 * 1024 * 1
 /** Another program may flush the ruleset, and a failure may be temporary. */
 const APPLY_RETRY_MS = 10_000
 
-export interface Firewall {
-  /** Makes these the only blocked paths. Returns at once: a failure must not delay a failover. */
-  readonly block: (paths: readonly Path[]) => void
-  /** The paths that an earlier process had blocked. */
-  readonly restored: readonly Path[]
-  /** Why the last attempt failed. */
-  readonly problem: () => string | undefined
-}
-
 /** One atomic transaction. An empty list still creates the rules before it deletes them, which tests that the kernel supports them. */
 function transaction(paths: readonly Path[], existing: 'replace' | 'keep'): readonly string[] {
   const element = (from: Endpoint, to: Endpoint): string =>
@@ -64,37 +55,49 @@ async function runNft(program: string, commands: readonly string[]): Promise<str
   }
 }
 
-/** @param file where the blocked paths are saved. Without it, nothing is saved or restored. */
-export function createFirewall(program: string, file: string | undefined, nowMs: () => number): Firewall {
-  const restored = file === undefined ? [] : readPaths(file)
-  let saved = JSON.stringify(restored)
-  let saving = Promise.resolve()
-  let applied: { readonly key: string; readonly atMs: number } | undefined
-  let problem: string | undefined
-  let isRunning = false
-  const apply = async (commands: readonly string[]): Promise<void> => {
-    isRunning = true
-    problem = await runNft(program, commands)
-    isRunning = false
+export class Firewall {
+  /** The paths that an earlier process had blocked. */
+  readonly restored: readonly Path[]
+  /** Why the last attempt failed. */
+  problem: string | undefined
+  readonly #program: string
+  readonly #file: string | undefined
+  #saved: string
+  #saving = Promise.resolve()
+  #applied: { readonly key: string; readonly atMs: number } | undefined
+  #isRunning = false
+
+  /** @param file where the blocked paths are saved. Without it, nothing is saved or restored. */
+  constructor(program: string, file: string | undefined) {
+    this.#program = program
+    this.#file = file
+    this.restored = file === undefined ? [] : readPaths(file)
+    this.#saved = JSON.stringify(this.restored)
+    // Without a reboot, the kernel may have rules that are newer than the file.
+    if (this.restored.length > 0) void this.#apply(transaction(this.restored, 'keep'))
   }
+
+  /** Makes these the only blocked paths. Returns at once: a failure must not delay a failover. */
+  block(paths: readonly Path[], nowMs: number): void {
+    const key = JSON.stringify(paths)
+    this.#save(key)
+    const isIdle = paths.length === 0 && this.problem === undefined
+    if (this.#isRunning || (this.#applied?.key === key && (isIdle || nowMs - this.#applied.atMs < APPLY_RETRY_MS))) return
+    this.#applied = { key, atMs: nowMs }
+    void this.#apply(transaction(paths, 'replace'))
+  }
+
+  async #apply(commands: readonly string[]): Promise<void> {
+    this.#isRunning = true
+    this.problem = await runNft(this.#program, commands)
+    this.#isRunning = false
+  }
+
   /** A slow disk must not delay the rules. A failed save is repeated at the next call. */
-  const save = (key: string): void => {
-    if (file === undefined || key === saved) return
-    saved = key
-    saving = saving.then(() => replaceContent(file, key, 0o600)).catch(() => void (saved = ''))
-  }
-  // Without a reboot, the kernel may have rules that are newer than the file.
-  if (restored.length > 0) void apply(transaction(restored, 'keep'))
-  return {
-    block: (paths) => {
-      const key = JSON.stringify(paths)
-      save(key)
-      const isIdle = paths.length === 0 && problem === undefined
-      if (isRunning || (applied?.key === key && (isIdle || nowMs() - applied.atMs < APPLY_RETRY_MS))) return
-      applied = { key, atMs: nowMs() }
-      void apply(transaction(paths, 'replace'))
-    },
-    restored,
-    problem: () => problem,
+  #save(key: string): void {
+    const file = this.#file
+    if (file === undefined || key === this.#saved) return
+    this.#saved = key
+    this.#saving = this.#saving.then(() => replaceContent(file, key, 0o600)).catch(() => void (this.#saved = ''))
   }
 }

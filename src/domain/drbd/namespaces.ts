@@ -6,30 +6,32 @@ import { readdir, readFile, readlink } from 'node:fs/promises'
 import { BlockList, isIPv6 } from 'node:net'
 import { join } from 'node:path'
 
-export interface Namespaces {
-  /** The files, for nsenter, of all namespaces that have this local address. */
-  readonly withAddress: (address: string) => Promise<readonly string[]>
-}
-
 /** One scan serves all volumes of a failover. */
 const SCAN_EVERY_MS = 1_000
 
-export function createNamespaces(hostProc: string, nowMs: () => number): Namespaces {
-  const scans = new Map<string, { readonly atMs: number; readonly files: Promise<readonly string[]> }>()
-  return {
-    withAddress: (address) => {
-      for (const [key, { atMs }] of scans) if (nowMs() - atMs >= SCAN_EVERY_MS) scans.delete(key)
-      const known = scans.get(address) ?? { atMs: nowMs(), files: scan(hostProc, address) }
-      scans.set(address, known)
-      return known.files
-    },
+export class Namespaces {
+  readonly #hostProc: string
+  readonly #nowMs: () => number
+  readonly #scans = new Map<string, { readonly atMs: number; readonly files: Promise<readonly string[]> }>()
+
+  constructor(hostProc: string, nowMs: () => number) {
+    this.#hostProc = hostProc
+    this.#nowMs = nowMs
+  }
+
+  withAddress(address: string): Promise<readonly string[]> {
+    for (const [key, { atMs }] of this.#scans) if (this.#nowMs() - atMs >= SCAN_EVERY_MS) this.#scans.delete(key)
+    const known = this.#scans.get(address) ?? { atMs: this.#nowMs(), files: namespacesWith(this.#hostProc, address) }
+    this.#scans.set(address, known)
+    return known.files
   }
 }
 
 /** Processes may end during the scan. */
 const orEmpty = (text: Promise<string>): Promise<string> => text.catch(() => '')
 
-async function scan(hostProc: string, address: string): Promise<readonly string[]> {
+/** The files, for nsenter, of all namespaces that have this local address. */
+export async function namespacesWith(hostProc: string, address: string): Promise<readonly string[]> {
   const pids = (await readdir(hostProc).catch(() => [])).filter((name) => /^\d+$/.test(name))
   const seen = new Set([''])
   const files: string[] = []

@@ -143,7 +143,7 @@ export const ruleMutations = [
     'isDisklessPeer(connection) &&': '',
     "connection.peerRole === 'Secondary'": 'true',
   }),
-  ...caughtBy(NEXT_STEP, 'domain/drbd/replicas/releases.ts#createReleases', { 'suspended.fencing ||': '', 'hasPod ||': '' }),
+  ...caughtBy(NEXT_STEP, 'domain/drbd/replicas/releases.ts#Releases', { 'suspended.fencing ||': '', 'hasPod ||': '' }),
   ...caughtBy('src/domain/drbd/memory.test', 'domain/drbd/memory.ts#whileAway', {
     "isTrusted(before) ? 'unconfirmed' : 'none'": "isTrusted(before) ? 'unconfirmed' : before.confirmation",
     'lossesAtConnect > (before.losses ?? 0) ||': '',
@@ -154,8 +154,8 @@ export const ruleMutations = [
     '&& isCompared': '',
   }),
   ...caughtBy('src/domain/drbd/memory.test', 'domain/drbd/memory.ts#confirmationAfter', { ': known.confirmation': ": 'confirmed'" }),
-  ...caughtBy('src/domain/drbd/runtime/host.test', 'domain/drbd/firewall.ts#createFirewall', { 'restored.length > 0': 'false' }),
-  ...caughtBy('src/domain/drbd/runtime/host.test', 'domain/drbd/runtime/host.ts#createHost', { ', ...notUp': '' }),
+  ...caughtBy('src/domain/drbd/runtime/host.test', 'domain/drbd/firewall.ts#Firewall', { 'this.restored.length > 0': 'false' }),
+  ...caughtBy('src/domain/drbd/runtime/host.test', 'domain/drbd/runtime/host.ts#DrbdHost', { ', ...this.#notUp': '' }),
   ...caughtBy('src/domain/drbd/memory.test', 'domain/drbd/memory.ts#noticedByPeer', { 'hasMissedOne || ': '' }),
   ...caughtBy('src/domain/drbd/replicas/stored-changes.test', 'domain/drbd/replicas/stored-changes.ts#withoutLostDisks', {
     'lost.size === 0': 'true',

@@ -1,9 +1,9 @@
 /** Whom DRBD was told to connect, and for how long that counts. */
 import { expect, test } from 'vitest'
-import { createConnects } from './connects.ts'
+import { Connects } from './connects.ts'
 
 test('a connect counts as ordered until a disconnect, and as attempted only briefly', () => {
-  const connects = createConnects()
+  const connects = new Connects()
   const b1 = { resource: 'pvc-1', peer: 'b1', peerNodeId: 1 }
   connects.note({ kind: 'connect', ...b1 }, 0)
   connects.note({ kind: 'unlock', ...b1 }, 0)

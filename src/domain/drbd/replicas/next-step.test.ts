@@ -7,7 +7,7 @@ import { NO_REPORTS, withPage } from '../../../consensus/wire/storage-report.ts'
 import type { Resource } from '../model.ts'
 import { nextStep } from './next-step.ts'
 import { ownEntries } from './own-replicas.ts'
-import { createReleases } from './releases.ts'
+import { Releases } from './releases.ts'
 import { marksBefore } from './stored-changes.ts'
 
 /** a1 and b1 have replicas, and b2 is the tie-breaker. */
@@ -92,7 +92,7 @@ describe('fenced peers that have returned and killed their workloads', () => {
 })
 
 test('a device that was promoted for a leaving peer is demoted when its pod ends, and never before a thaw', () => {
-  const releases = createReleases()
+  const releases = new Releases()
   const facts = planFactsOf(first, { ...keptAfter(writer, frozen), taken: new Set(['vm-03']) })
   const plan = (resource: Resource, hasPod: boolean, nowMs: number) =>
     planned({ ...facts, isInUse: () => releases.isInUse(resource, hasPod, nowMs) }, resource, 'b2')

@@ -14,7 +14,6 @@ import type { SurvivorView } from '../survivor-view.ts'
 import { skippedBy } from '../skipped.ts'
 import { CURRENT, judgeReplica, type Verdict, type VerdictView } from '../verdict.ts'
 import { afterRecovery } from './blackout.ts'
-import type { Connects } from './connects.ts'
 import { statedPeers } from './freeze-statements.ts'
 import { leavingNodes, reportedBehindAtMs, reportedBy } from './reports.ts'
 import { approvedBy, basesOf, currentSources, detachedPeers, isStillCurrent, lastAcks } from './saved-verdicts.ts'
@@ -34,7 +33,7 @@ export interface PlanFacts {
   readonly isInUse: (resource: Resource) => boolean
   /** See `ConnectionView`. */
   readonly tried: (resource: string) => ReadonlySet<string>
-  readonly ordered: Connects['ordered']
+  readonly ordered: (resource: string) => ReadonlySet<string>
   /** Whether the last command for a resource failed. */
   readonly hasFailed?: (resource: string) => boolean
   /** When the present membership was learned. */

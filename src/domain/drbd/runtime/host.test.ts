@@ -9,8 +9,8 @@ import { keptAfter, planFactsOf, snapshotOf } from '../../../../test/support/drb
 import { fencing, first } from '../../../../test/support/protocol-states.ts'
 import { recordedStatus } from '../../../../test/support/survivor-views.ts'
 import { CommandRunner } from '../execute.ts'
-import { createNamespaces } from '../namespaces.ts'
-import { createHost } from './host.ts'
+import { Namespaces } from '../namespaces.ts'
+import { DrbdHost } from './host.ts'
 
 const resource = recordedStatus('tie-breaker-1-healthy')
 const snapshot = snapshotOf(resource)
@@ -46,11 +46,7 @@ describe.runIf(mayUnshare)('in a pod network', () => {
       `[ "$(readlink /proc/self/ns/net)" = '${readlinkSync(namespace)}' ] && exec echo "$@"\necho 'connection assigned to a different network namespace' >&2; exit 10`,
     )
     const run = (proc: string) => {
-      const runner = new CommandRunner(
-        program,
-        10_000,
-        createNamespaces(proc, () => 0),
-      )
+      const runner = new CommandRunner(program, 10_000, new Namespaces(proc, () => 0))
       onTestFinished(() => runner.stop())
       return runner.run({ kind: 'disconnect-force', resource: 'vm-03', peer: 'b1', peerNodeId: 1 }, snapshot.shown[0])
     }
@@ -68,7 +64,7 @@ describe.runIf(mayUnshare)('in a pod network', () => {
     const passing = () => inside(process.execPath, '-e', probe).trim().split('\n').toSorted()
     const drbd = { hostProc, procDrbd: script('drbd', ''), nft: script('nft', `exec nsenter --net=${namespace} nft "$@"`) }
     writeFileSync(drbd.procDrbd, 'version: 9.2.18 (api:2/proto:118-124)\n')
-    const start = () => createHost({ drbd, stateDirectory: folder, isDryRun: false, nowMs: () => 0 })
+    const start = () => new DrbdHost({ drbd, stateDirectory: folder, isDryRun: false })
     const fenced = planFactsOf(fencing(first, 'b1'), keptAfter(resource))
     start().review(snapshot, fenced)
     await until(() => expect(passing()).toEqual(['10,1,7001', '10,2,7000']))
@@ -97,7 +93,7 @@ describe.runIf(mayUnshare)('in a pod network', () => {
 
 test('reports a namespace that it cannot find, and a firewall that does not work', async () => {
   const drbd = { hostProc: '/nonexistent', procDrbd: '/nonexistent', nft: 'false' }
-  const host = createHost({ drbd, stateDirectory: '/nonexistent', isDryRun: false, nowMs: () => 0 })
+  const host = new DrbdHost({ drbd, stateDirectory: '/nonexistent', isDryRun: false })
   host.review(snapshot, planFactsOf(first, keptAfter(resource)))
   await until(() => expect(host.facts()).toEqual({ network: 'unreachable', firewallProblem: 'false exited with 1: ' }))
 })

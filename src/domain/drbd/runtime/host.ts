@@ -3,10 +3,10 @@ import { readFile } from 'node:fs/promises'
 import { fencedNodes } from '../../../consensus/protocol/membership.ts'
 import { isReliable } from '../../../consensus/protocol/running.ts'
 import type { KnownDrbd } from '../drbdsetup.ts'
-import { createFirewall } from '../firewall.ts'
+import { Firewall } from '../firewall.ts'
 import { optionsOf } from '../freeze-mode.ts'
 import { type Connection, named, type Resource } from '../model.ts'
-import { createNamespaces, hasAddress } from '../namespaces.ts'
+import { hasAddress, namespacesWith } from '../namespaces.ts'
 import { blockedConnections } from '../replicas/next-step.ts'
 import type { PlanFacts } from '../replicas/views.ts'
 import type { Path } from '../show.ts'
@@ -15,7 +15,6 @@ export interface HostOptions {
   readonly drbd: { readonly procDrbd: string; readonly hostProc: string; readonly nft: string }
   readonly stateDirectory: string
   readonly isDryRun: boolean
-  readonly nowMs: () => number
 }
 
 export interface DrbdHostFacts {
@@ -25,11 +24,6 @@ export interface DrbdHostFacts {
   readonly network?: 'host' | 'pod' | 'unreachable'
   /** Why the traffic of fenced peers cannot be blocked. */
   readonly firewallProblem?: string | undefined
-}
-
-export interface DrbdHost {
-  readonly review: (snapshot: KnownDrbd, facts: PlanFacts) => void
-  readonly facts: () => DrbdHostFacts
 }
 
 const INSPECT_EVERY_MS = 60_000
@@ -49,49 +43,55 @@ function without(paths: readonly Path[], others: readonly Path[]): readonly Path
   return paths.filter((path) => !keys.has(keyOf(path)))
 }
 
-export function createHost({ drbd: { procDrbd, hostProc, nft }, stateDirectory, isDryRun, nowMs }: HostOptions): DrbdHost {
-  const firewall = nft === 'off' ? undefined : createFirewall(nft, isDryRun ? undefined : `${stateDirectory}/drbd-blocked.json`, nowMs)
-  const namespaces = createNamespaces(hostProc, nowMs)
-  let notUp = firewall?.restored ?? []
-  let found: DrbdHostFacts = {}
-  let hasRdma = false
-  let inspected = { addresses: '', atMs: -Infinity }
-  const inspect = async (addresses: readonly string[]): Promise<void> => {
+export class DrbdHost {
+  readonly #options: HostOptions
+  readonly #firewall: Firewall | undefined
+  /** Restored rules whose connections the status does not show yet. */
+  #notUp: readonly Path[]
+  #found: DrbdHostFacts = {}
+  #hasRdma = false
+  #inspected = { addresses: '', atMs: -Infinity }
+
+  constructor(options: HostOptions) {
+    const { drbd, stateDirectory, isDryRun } = options
+    this.#options = options
+    this.#firewall = drbd.nft === 'off' ? undefined : new Firewall(drbd.nft, isDryRun ? undefined : `${stateDirectory}/drbd-blocked.json`)
+    this.#notUp = this.#firewall?.restored ?? []
+  }
+
+  review(snapshot: KnownDrbd, facts: PlanFacts): void {
+    const { state, nowMs } = facts
+    const paths = snapshot.shown.flatMap(({ connections }) => connections.flatMap((one) => one.paths ?? [])).filter(isRemote)
+    this.#hasRdma = snapshot.shown.some(({ connections }) => connections.some(({ isRdma }) => isRdma))
+    const addresses = [...new Set(paths.map(({ local }) => local.address))]
+    if (this.#inspected.addresses !== addresses.join() || nowMs - this.#inspected.atMs >= INSPECT_EVERY_MS) {
+      this.#inspected = { addresses: addresses.join(), atMs: nowMs }
+      void this.#inspect(addresses)
+    }
+    const { membership } = state.durable
+    // While paths or fences are unknown, the rules stay as they are.
+    if (paths.length === 0 || !membership || !isReliable(state)) return
+    const blocked = pathsOf(snapshot, (resource) => blockedConnections(facts, membership, resource))
+    // After a boot, resources come up one by one.
+    if (fencedNodes(membership).length === 0 || nowMs - state.process.bootedAtMs >= state.timings.bootGraceMs) this.#notUp = []
+    if (this.#notUp.length > 0) this.#notUp = without(this.#notUp, pathsOf(snapshot, allConnections))
+    this.#firewall?.block(this.#options.isDryRun ? [] : [...blocked, ...this.#notUp], nowMs)
+  }
+
+  facts(): DrbdHostFacts {
+    const problem = this.#firewall ? this.#firewall.problem : 'drbd.nft is off'
+    return { ...this.#found, firewallProblem: this.#hasRdma ? 'DRBD uses RDMA, which nftables cannot block' : problem }
+  }
+
+  async #inspect(addresses: readonly string[]): Promise<void> {
+    const { procDrbd, hostProc } = this.#options.drbd
     const version = /^version: (\S+)/.exec(await readFile(procDrbd, 'utf8').catch(() => ''))?.[1]
     let network: DrbdHostFacts['network'] = 'host'
     for (const address of addresses)
       if (network !== 'unreachable' && !(await hasAddress('/proc/self', address)))
-        network = (await namespaces.withAddress(address)).length > 0 ? 'pod' : 'unreachable'
-    found = { version, network }
-  }
-  return {
-    review: (snapshot, facts) => {
-      const paths = snapshot.shown.flatMap(({ connections }) => connections.flatMap((one) => one.paths ?? [])).filter(isRemote)
-      hasRdma = snapshot.shown.some(({ connections }) => connections.some(({ isRdma }) => isRdma))
-      const addresses = [...new Set(paths.map(({ local }) => local.address))]
-      if (inspected.addresses !== addresses.join() || nowMs() - inspected.atMs >= INSPECT_EVERY_MS) {
-        inspected = { addresses: addresses.join(), atMs: nowMs() }
-        void inspect(addresses)
-      }
-      const { membership } = facts.state.durable
-      // While paths or fences are unknown, the rules stay as they are.
-      if (paths.length === 0 || !membership || !isReliable(facts.state)) return
-      const blocked = pathsOf(snapshot, (resource) => blockedConnections(facts, membership, resource))
-      // After a boot, resources come up one by one. Their restored rules stay until the status shows their connections.
-      const { process, timings } = facts.state
-      const isAwaited = fencedNodes(membership).length > 0 && facts.nowMs - process.bootedAtMs < timings.bootGraceMs
-      if (notUp.length > 0)
-        notUp = isAwaited
-          ? without(
-              notUp,
-              pathsOf(snapshot, ({ connections }) => connections),
-            )
-          : []
-      firewall?.block(isDryRun ? [] : [...blocked, ...notUp])
-    },
-    facts: () => ({
-      ...found,
-      firewallProblem: hasRdma ? 'DRBD uses RDMA, which nftables cannot block' : firewall ? firewall.problem() : 'drbd.nft is off',
-    }),
+        network = (await namespacesWith(hostProc, address)).length > 0 ? 'pod' : 'unreachable'
+    this.#found = { version, network }
   }
 }
+
+const allConnections = ({ connections }: Resource): readonly Connection[] => connections

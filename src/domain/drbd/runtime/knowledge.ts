@@ -1,7 +1,6 @@
 /** All that this node knows of replicas: what DRBD shows here, what is remembered, and what the others report. Adapter shell. */
 import type { NodeId } from '../../../consensus/protocol/ids.ts'
 import type { Membership } from '../../../consensus/protocol/membership.ts'
-import type { State } from '../../../consensus/protocol/state.ts'
 import type { NotesOfNode, StorageNotes } from '../../../consensus/wire/statements.ts'
 import {
   type CompleteReport,
@@ -17,7 +16,7 @@ import {
 } from '../../../consensus/wire/storage-report.ts'
 import type { Received } from '../../../consensus/wire/transport.ts'
 import type { DurableStore } from '../../../lib/disk/durable-store.ts'
-import type { Log } from '../../../lib/observe/log.ts'
+import type { Env } from '../../env.ts'
 import type { Drbd, DrbdConfiguration, DrbdSnapshot } from '../drbdsetup.ts'
 import type { FreezeJudgement } from '../freeze-mode.ts'
 import { isSameData } from '../model.ts'
@@ -33,15 +32,12 @@ import type { PlanFacts } from '../replicas/views.ts'
 import { knownOf, type SnapshotPart } from '../snapshot.ts'
 import { Memory } from './memory.ts'
 
-export interface KnowledgeOptions {
+export interface KnowledgeOptions extends Pick<Env, 'nowMs' | 'sleep' | 'state' | 'log'> {
   readonly drbd: Drbd
   readonly configuration: Pick<DrbdConfiguration, 'readEveryMs'> & { readonly staleReads: 'wait' | 'allow' }
-  readonly nowMs: () => number
-  readonly state: () => State
   readonly store: DurableStore<KeptReplicas>
   readonly kept: KeptReplicas
   readonly send: (to: NodeId, message: StorageMessage) => void
-  readonly log: Log
 }
 
 export class Knowledge {

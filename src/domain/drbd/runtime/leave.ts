@@ -1,33 +1,30 @@
 /** Disconnects each DRBD resource at shutdown, so that no writer freezes. Adapter shell. */
-import type { Log } from '../../../lib/observe/log.ts'
+import type { Env } from '../../env.ts'
 import type { Drbd } from '../drbdsetup.ts'
 import { planLeaver } from '../leaving.ts'
 import { named, type Resource } from '../model.ts'
 import type { Memory } from './memory.ts'
 
-export interface LeaveOptions {
+export interface LeaveOptions extends Pick<Env, 'nowMs' | 'sleep' | 'log'> {
   readonly drbd: Pick<Drbd, 'execute' | 'refresh'>
   /** Records each disconnect, in case the shutdown is cancelled. */
   readonly memory: Pick<Memory, 'beforeCommand'>
   /** Read at each attempt, because other nodes may shut down too. */
   readonly staying: () => ReadonlySet<string>
-  readonly nowMs: () => number
-  readonly sleep: (ms: number) => Promise<void>
-  readonly log: Log
 }
 
-const LOOK_EVERY_MS = 100
+const POLL_MS = 100
 
 /**
  * Call it when the kill of this node's workloads is verified, while its agent still sends heartbeats.
  *
- * @returns for each resource that was not left in order within `withinMs`, why: its other replicas freeze until this node is fenced.
+ * @returns for each resource that was not left in order within `timeoutMs`, why: its other replicas freeze until this node is fenced.
  */
 export async function leaveInOrder(
   { drbd, memory, staying, nowMs, sleep, log }: LeaveOptions,
-  withinMs: number,
+  timeoutMs: number,
 ): Promise<readonly string[]> {
-  const untilMs = nowMs() + withinMs
+  const untilMs = nowMs() + timeoutMs
   for (;;) {
     const snapshot = await drbd.refresh()
     if (snapshot.kind === 'absent') return []
@@ -36,7 +33,7 @@ export async function leaveInOrder(
     const isOver = snapshot.kind === 'known' && left.every(({ mayChange }) => !mayChange)
     if (isOver || nowMs() >= untilMs)
       return snapshot.kind === 'known' ? left.flatMap(({ text }) => text ?? []) : [`the DRBD state is unknown: ${snapshot.reason}`]
-    await sleep(LOOK_EVERY_MS)
+    await sleep(POLL_MS)
   }
 
   async function leaveOne(resource: Resource): Promise<readonly { readonly text?: string; readonly mayChange: boolean }[]> {

@@ -1,15 +1,15 @@
 /** Runs each resource's plan one command at a time, and reads the state after each. Important volumes come first. Adapter shell. */
 import type { StorageNote } from '../../../consensus/wire/statements.ts'
-import type { Log } from '../../../lib/observe/log.ts'
+import type { Env } from '../../env.ts'
 import { type DrbdCommand, isFree, type NextStep } from '../commands.ts'
 import type { Drbd, Executed, KnownDrbd } from '../drbdsetup.ts'
 import { isSameData, named, type Resource } from '../model.ts'
-import { createConnects } from '../replicas/connects.ts'
-import { createReleases } from '../replicas/releases.ts'
+import { Connects } from '../replicas/connects.ts'
+import { Releases } from '../replicas/releases.ts'
 import type { Memory } from './memory.ts'
 import { CommandQueue, compareRanks, type Due, type Rank } from './queue.ts'
 
-export interface PlansOptions {
+export interface PlansOptions extends Pick<Env, 'nowMs' | 'log'> {
   readonly drbd: Pick<Drbd, 'execute'>
   /** A recent reading, if there is one. */
   readonly known: () => KnownDrbd | undefined
@@ -23,8 +23,6 @@ export interface PlansOptions {
   readonly onChange: () => void
   readonly onFailure: (command: DrbdCommand['kind']) => void
   readonly isDryRun: boolean
-  readonly nowMs: () => number
-  readonly log: Log
 }
 
 /** A longer plan continues at the next review. */
@@ -45,8 +43,8 @@ interface Planned extends Due {
 
 /** A command is planned, its record is saved, it waits for a place, and it is planned once more just before it starts. */
 export class Plans {
-  readonly connects = createConnects()
-  readonly releases = createReleases()
+  readonly connects = new Connects()
+  readonly releases = new Releases()
   /** Changes whenever `isDone` may have changed within an epoch. */
   version = 0
   readonly #options: PlansOptions

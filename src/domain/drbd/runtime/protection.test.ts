@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import type { Log } from '../../../lib/observe/log.ts'
 import type { FreezeJudgement } from '../freeze-mode.ts'
-import { createProtectionLog } from './protection.ts'
+import { ProtectionLog } from './protection.ts'
 
 const judged = (resource: string, ...reasons: readonly string[]): FreezeJudgement => ({
   resource,
@@ -14,7 +14,9 @@ const judged = (resource: string, ...reasons: readonly string[]): FreezeJudgemen
 test('a lasting lack of freeze mode is logged once for all volumes with the same reason', () => {
   const lines: string[] = []
   const write = (_: unknown, text: string) => lines.push(text)
-  const log = createProtectionLog({ info: write, warn: write } as unknown as Log)
+  const protection = new ProtectionLog()
+  const log = (judgements: readonly FreezeJudgement[], nowMs: number) =>
+    protection.review(judgements, nowMs, { info: write, warn: write } as unknown as Log)
   const helper = 'usermode_helper is /sbin/drbdadm'
   log([judged('pvc-1', 'it has no volume here')], 0)
   for (const nowMs of [9_000, 19_000, 20_000]) log([judged('pvc-1', helper), judged('pvc-2', helper)], nowMs)

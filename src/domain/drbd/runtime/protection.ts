@@ -5,21 +5,22 @@ import type { FreezeJudgement } from '../freeze-mode.ts'
 /** LINSTOR brings a volume up in several steps, and the agent restores freeze mode a moment after an un-fence. */
 const SETTLE_MS = 10_000
 
-/** Returns a function that logs changed reasons once they have settled, grouped by the resources that share them. */
-export function createProtectionLog(log: Log): (judgements: readonly FreezeJudgement[], nowMs: number) => void {
-  let logged = ''
-  let seen = { text: '', sinceMs: 0 }
-  return (judgements, nowMs) => {
+export class ProtectionLog {
+  #logged = ''
+  #seen = { text: '', sinceMs: 0 }
+
+  /** Logs changed reasons once they have settled, grouped by the resources that share them. */
+  review(judgements: readonly FreezeJudgement[], nowMs: number, log: Log): void {
     // A volume that is unlocked for a fenced peer has no reason, and is not worth a line.
     const byReasons = Map.groupBy(
       judgements.filter(({ isOn, reasons }) => isOn || reasons.length > 0),
       ({ reasons }) => reasons.join('; '),
     )
     const text = [...byReasons].map(([reasons, ones]) => `${reasons}: ${ones.map(({ resource }) => resource).join(' ')}`).join('\n')
-    if (text !== seen.text) seen = { text, sinceMs: nowMs }
+    if (text !== this.#seen.text) this.#seen = { text, sinceMs: nowMs }
     const hasWarning = [...byReasons.keys()].some((reasons) => reasons !== '')
-    if (text === logged || (hasWarning && nowMs - seen.sinceMs < SETTLE_MS)) return
-    logged = text
+    if (text === this.#logged || (hasWarning && nowMs - this.#seen.sinceMs < SETTLE_MS)) return
+    this.#logged = text
     for (const [reasons, ones] of byReasons) {
       const resources = ones.map(({ resource }) => resource)
       if (reasons === '') log.info({ resources }, `freeze mode is on for ${resources.length} volumes`)

@@ -2,34 +2,31 @@
 import type { Log } from '../../../lib/observe/log.ts'
 import type { Alarm } from '../alarms.ts'
 
-export interface RaisedAlarms {
-  /** @param now the alarms that apply at present. */
-  readonly review: (now: readonly Alarm[], nowMs: number) => void
-  readonly raised: () => readonly Alarm[]
-}
-
 /** Both kinds appear for a few milliseconds while peers connect. */
-const LASTS_MS = 1_000
+const RAISE_AFTER_MS = 1_000
 
-export function createRaisedAlarms(log: Log, onRaised: (alarm: Alarm) => void): RaisedAlarms {
-  const seen = new Map<string, { readonly alarm: Alarm; readonly sinceMs: number; isRaised: boolean }>()
-  return {
-    review: (now, nowMs) => {
-      const holding = new Map(now.map((alarm) => [`${alarm.kind} ${alarm.resource} ${alarm.peer}`, alarm]))
-      for (const [key, { alarm, isRaised }] of seen) {
-        if (holding.has(key)) continue
-        seen.delete(key)
-        if (isRaised) log.info({ alarm: alarm.kind, resource: alarm.resource, peer: alarm.peer }, `over: ${alarm.text}`)
-      }
-      for (const [key, alarm] of holding) {
-        const known = seen.get(key) ?? { alarm, sinceMs: nowMs, isRaised: false }
-        seen.set(key, known)
-        if (known.isRaised || nowMs - known.sinceMs < LASTS_MS) continue
-        known.isRaised = true
-        log.error({ alarm: alarm.kind, resource: alarm.resource, peer: alarm.peer }, alarm.text)
-        onRaised(alarm)
-      }
-    },
-    raised: () => [...seen.values()].filter(({ isRaised }) => isRaised).map(({ alarm }) => alarm),
+export class RaisedAlarms {
+  readonly #seen = new Map<string, { readonly alarm: Alarm; readonly sinceMs: number; isRaised: boolean }>()
+
+  /** @param alarms those that apply at present. @returns those that are newly raised */
+  review(alarms: readonly Alarm[], nowMs: number, log: Log): readonly Alarm[] {
+    const holding = new Map(alarms.map((alarm) => [`${alarm.kind} ${alarm.resource} ${alarm.peer}`, alarm]))
+    for (const [key, { alarm, isRaised }] of this.#seen) {
+      if (holding.has(key)) continue
+      this.#seen.delete(key)
+      if (isRaised) log.info({ alarm: alarm.kind, resource: alarm.resource, peer: alarm.peer }, `over: ${alarm.text}`)
+    }
+    return [...holding].flatMap(([key, alarm]) => {
+      const known = this.#seen.get(key) ?? { alarm, sinceMs: nowMs, isRaised: false }
+      this.#seen.set(key, known)
+      if (known.isRaised || nowMs - known.sinceMs < RAISE_AFTER_MS) return []
+      known.isRaised = true
+      log.error({ alarm: alarm.kind, resource: alarm.resource, peer: alarm.peer }, alarm.text)
+      return [alarm]
+    })
+  }
+
+  raised(): readonly Alarm[] {
+    return [...this.#seen.values()].filter(({ isRaised }) => isRaised).map(({ alarm }) => alarm)
   }
 }

@@ -26,15 +26,15 @@ import { areIdentical, Knowledge, type KnowledgeOptions } from './knowledge.ts'
 import { leaveInOrder } from './leave.ts'
 import { Plans } from './plans.ts'
 import type { PodVolumes } from './pod-volumes.ts'
-import { createProtectionLog } from './protection.ts'
-import { createRaisedAlarms, type RaisedAlarms } from './raised-alarms.ts'
-import { rankOf } from './rank.ts'
+import { ProtectionLog } from './protection.ts'
+import { RaisedAlarms } from './raised-alarms.ts'
+import { rankOf } from './queue.ts'
 import { Reporter } from './reporter.ts'
 import { type StorageStatus, storageStatus } from './storage-status.ts'
 import { type ApprovalReply, useReplica } from './approvals.ts'
 
 export interface StorageOptions extends KnowledgeOptions {
-  readonly host: DrbdHost
+  readonly host: Pick<DrbdHost, 'review' | 'facts'>
   /** Whether a pod on this node has a volume of this DRBD resource. */
   readonly hasPod: (resource: string) => boolean
   /** Without it, all writers are equally important. */
@@ -48,7 +48,6 @@ export interface StorageOptions extends KnowledgeOptions {
   /** `pausedVolumes` has changed. */
   readonly onPausedVolumes: () => void
   readonly isDryRun: boolean
-  readonly sleep: (ms: number) => Promise<void>
 }
 
 const PLAN_EVERY_MS = 300
@@ -71,8 +70,8 @@ export class StorageRuntime {
   readonly #knowledge: Knowledge
   readonly #plans: Plans
   readonly #reporter: Reporter
-  readonly #alarms: RaisedAlarms
-  readonly #logProtection: ReturnType<typeof createProtectionLog>
+  readonly #alarms = new RaisedAlarms()
+  readonly #protection = new ProtectionLog()
   readonly #returning = new ReturningReplicas()
   readonly #remembered: readonly string[]
   #reviews = 0
@@ -88,7 +87,7 @@ export class StorageRuntime {
   #isHealthy = false
 
   constructor(options: StorageOptions) {
-    const { drbd, nowMs, state, send, onChange, log, priorities } = options
+    const { drbd, nowMs, state, send, onChange, priorities } = options
     this.drbd = drbd
     this.#options = options
     this.#self = state().self.node
@@ -102,8 +101,6 @@ export class StorageRuntime {
       rankOf: (resource, command) => rankOf(this.#knowledge.planFacts(), resource, command, priorities?.priorityOf(resource.name) ?? 0),
     })
     this.#reporter = new Reporter({ self: this.#self, nowMs, send, onChange })
-    this.#alarms = createRaisedAlarms(log, options.onAlarm)
-    this.#logProtection = createProtectionLog(log)
     this.#remembered = [...options.kept.memory.keys()]
     drbd.onChange((_, only) => this.#onReading(only))
   }
@@ -173,33 +170,21 @@ export class StorageRuntime {
   }
 
   readonly useReplica = (resource: string, by: string): ApprovalReply =>
-    useReplica(
-      {
-        self: this.#self,
-        membership: () => this.#knowledge.membership(),
-        resources: () => this.#resources(),
-        memory: this.#knowledge.memory,
-        reported: (node) => this.#knowledge.reported(node),
-        onDecision: () => this.#reviewAtOnce(),
-        nowMs: this.#options.nowMs,
-      },
-      resource,
-      by,
-    )
+    useReplica(this.#knowledge, resource, by, () => this.#reviewAtOnce())
 
   /** The resources that wait for `use-replica`. */
   readonly awaitingApproval = (): readonly string[] =>
     [...this.steps()].flatMap(([resource, step]) => (awaitsApproval(step) ? [resource] : []))
 
   /** See `leaveInOrder`. */
-  readonly leave = async (withinMs: number): Promise<readonly string[]> => {
+  readonly leave = async (timeoutMs: number): Promise<readonly string[]> => {
     const { state, nowMs, isDryRun } = this.#options
     this.#plans.end()
     const staying = (): ReadonlySet<string> => {
       const leaving = leavingNodes(state(), nowMs())
       return new Set([...livingNodes(state(), nowMs())].filter((node) => !leaving.has(node)))
     }
-    return isDryRun ? [] : leaveInOrder({ ...this.#options, memory: this.#knowledge.memory, staying }, withinMs)
+    return isDryRun ? [] : leaveInOrder({ ...this.#options, memory: this.#knowledge.memory, staying }, timeoutMs)
   }
 
   readonly stop = async (): Promise<void> => {
@@ -272,7 +257,7 @@ export class StorageRuntime {
   }
 
   #reviewAll(isPlanDue: boolean): void {
-    const { host, nowMs, state } = this.#options
+    const { host, nowMs, state, log, onAlarm } = this.#options
     const knowledge = this.#knowledge
     this.#reviews += 1
     this.#reviewedAtMs = nowMs()
@@ -290,11 +275,11 @@ export class StorageRuntime {
       this.#plans.run()
     }
     const membership = knowledge.membership()
-    if (membership) this.#logProtection(knowledge.judgements(), nowMs())
+    if (membership) this.#protection.review(knowledge.judgements(), nowMs(), log)
     const living = livingNodes(state(), nowMs())
     const { memory, frozen, taken } = this.kept()
     const holding = this.#resources().flatMap((one) => alarmsOf(one, living, memory.get(one.name), frozen.get(one.name)))
-    this.#alarms.review(holding, nowMs())
+    for (const alarm of this.#alarms.review(holding, nowMs(), log)) onAlarm(alarm)
     if (membership) this.#saveVerdicts(membership)
     this.#sendReport()
     this.#options.priorities?.learnPriorities(this.#resources().flatMap(({ name, role }) => (role === 'Primary' ? [name] : [])))
@@ -427,7 +412,7 @@ export class StorageRuntime {
       isProvedByStorage: ask((facts, resource) => storageProof(facts, [resource]).isProved, false),
       isInUse: (resource: Resource) => releases.isInUse(resource, hasPod(resource.name), nowMs()),
       tried: (resource: string) => connects.tried(resource, nowMs()),
-      ordered: connects.ordered,
+      ordered: (resource: string) => connects.ordered(resource),
       hasFailed: (resource: string) => this.#plans.hasFailed(resource),
     })
   }

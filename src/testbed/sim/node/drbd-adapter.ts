@@ -86,7 +86,7 @@ function runCommand({ world, node }: AgentProcess, command: DrbdCommand): boolea
   return isDone
 }
 
-export function simulatedHost({ world, node }: AgentProcess): DrbdHost {
+export function simulatedHost({ world, node }: AgentProcess): Pick<DrbdHost, 'review' | 'facts'> {
   const endsOf = (mesh: Mesh | undefined): readonly MeshEnd[] => (mesh && meshSideOn(mesh, node.index)?.ends) ?? []
   for (const end of world.volumes.flatMap(endsOf)) {
     // A simulated disk that dies loses all files.
