@@ -82,6 +82,10 @@ export class ManyVolumes {
     appendFileSync(join(this.#folder, 'events'), events.join(''))
   }
 
+  isAnyThawed(): boolean {
+    return readdirSync(join(this.#folder, 'thawed')).length < this.names.length
+  }
+
   /** Every volume is disconnected, and then thawed or unlocked. */
   isTakenOver(): boolean {
     const left = (part: string): number => readdirSync(join(this.#folder, part)).length

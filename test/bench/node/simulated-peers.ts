@@ -27,6 +27,8 @@ export interface SimulatedPeers {
   presentMembership(): Membership
   /** Sends a peer's message to the agent. */
   send(from: NodeId, message: AgentMessage): void
+  /** Hears what the agent sends to the peers. */
+  onMessage(listener: (to: NodeId, message: AgentMessage) => void): void
   stop(): Promise<void>
 }
 
@@ -36,8 +38,13 @@ interface Peer extends GenesisNode {
   readonly transport: Transport
 }
 
-/** @param names of the peers alone */
-export async function simulatePeers(agent: GenesisNode, names: readonly string[], keyFile: string): Promise<SimulatedPeers> {
+/** @param names of the peers alone @param format the one that the cluster has agreed on, if not the first */
+export async function simulatePeers(
+  agent: GenesisNode,
+  names: readonly string[],
+  keyFile: string,
+  format?: number,
+): Promise<SimulatedPeers> {
   const key = readKey(keyFile)
   const keys = { current: () => key, accepted: () => [key] }
   const peers = await Promise.all(
@@ -50,7 +57,8 @@ export async function simulatePeers(agent: GenesisNode, names: readonly string[]
     }),
   )
   const members = peers.map(({ node, incarnation: disk, room: its, addresses }) => ({ node, incarnation: disk, room: its, addresses }))
-  const membership = genesis(clusterId('bench'), [agent, ...members], agent.room, undefined)
+  const agreed = format === undefined ? undefined : { format, times: defaultTimings }
+  const membership = genesis(clusterId('bench'), [agent, ...members], agent.room, undefined, agreed)
   const [{ epoch }, digest] = [membership, digestOf(membership)]
   const statements = peers.map(({ node }) => ({
     bootId: bootId(`boot-of-${node}`),
@@ -74,9 +82,11 @@ export async function simulatePeers(agent: GenesisNode, names: readonly string[]
   }
   let survivors: Survivors | undefined
   let isRoomLost = false
+  const listeners: Parameters<SimulatedPeers['onMessage']>[0][] = []
   const hasProtocol = ({ node }: Peer): boolean => survivors?.has(node) === true
   const hear = (index: number, peer: Peer, received: Received): void => {
     const { message } = received
+    for (const listener of listeners) listener(peer.node, message)
     if (message.kind === 'heartbeat' && index === 0) noteHeartbeat()
     if (hasProtocol(peer)) survivors?.hear(peer.node, received)
     else if (message.kind === 'heartbeat' && !isRoomLost)
@@ -114,6 +124,7 @@ export async function simulatePeers(agent: GenesisNode, names: readonly string[]
     bringBackRoom: () => survivors?.bringBack(peers.filter((peer) => peer.room !== agent.room)),
     presentMembership: () => survivors?.membership() ?? membership,
     send: (from, message) => peers.find(({ node }) => node === from)?.transport.send(agent.node, message),
+    onMessage: (listener) => void listeners.push(listener),
     stop: async () => {
       clearInterval(beat)
       survivors?.stop()
