@@ -209,7 +209,6 @@ export type RecordedNode = Stored<typeof fencedNode>
 export type RecordedLease = Stored<typeof lease>
 export type RecordedAttachment = Stored<typeof attachment>
 export type RecordedUnplaced = Stored<typeof unplaced>
-export type RecordedReplica = Stored<typeof replica>
 export type RecordedReturn = Stored<typeof nodeReturn>
 export type RecordedFlapping = Stored<typeof flapping>
 export type RecordedUnfence = Stored<typeof unfence>
