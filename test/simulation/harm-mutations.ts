@@ -4,6 +4,11 @@ import type { ScenarioMutation } from './mutant.ts'
 
 export const harmMutations: readonly ScenarioMutation[] = [
   {
+    name: 'a restarted agent gives wrongly confirmed nodes no time to object',
+    edits: [edit('app/agent/fences/failovers.ts', 'this.#apiUnreachableAtMs, process.awakeSinceMs', 'this.#apiUnreachableAtMs')],
+    scenario: 'false-confirmation-and-agent-restart',
+  },
+  {
     name: 'silence counts while the agent has no majority itself',
     edits: [edit('consensus/protocol/contact.ts#mayStillReturn', 'contact.returnGraceMs > 0', 'false')],
     scenario: 'switch-ports-return-one-by-one',

@@ -195,7 +195,9 @@ export class Failovers {
   #mayBeOverruled({ nodes }: CommittedFence): boolean {
     const { durable, process, timings } = this.#env.state()
     const { membership } = durable
-    if (process.isApiReachable && this.#env.nowMs() - this.#apiUnreachableAtMs >= timings.detectMs) return false
+    // An agent that has just started or stalled cannot know how long the API server has been back.
+    const reachableSinceMs = Math.max(this.#apiUnreachableAtMs, process.awakeSinceMs)
+    if (process.isApiReachable && this.#env.nowMs() - reachableSinceMs >= timings.detectMs) return false
     return membership !== undefined && nodes.some((node) => forcedConfirmation(membership, node) !== undefined)
   }
 
