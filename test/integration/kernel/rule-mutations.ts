@@ -11,6 +11,9 @@ const NEXT_STEP = 'src/domain/drbd/replicas/next-step'
 const SELF_RESET = 'src/consensus/protocol/self-reset'
 
 export const ruleMutations = [
+  ...caughtBy('src/domain/drbd/runtime/knowledge', 'domain/drbd/runtime/knowledge.ts', {
+    'this.#removed.add(name)': 'this.#seen.add(name)',
+  }),
   ...caughtBy(DATASTORE, 'domain/datastore/takeover.ts', {
     'OLDEST_STATEMENT_MS = 10_000': 'OLDEST_STATEMENT_MS = Infinity',
     'lastFence === 0 || epoch > lastFence': 'lastFence === 0 || epoch !== lastFence',

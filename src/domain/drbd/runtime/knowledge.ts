@@ -48,8 +48,10 @@ export class Knowledge {
   reportChanges = 0
   readonly #options: KnowledgeOptions
   readonly #remembered: readonly string[]
-  /** Resources that this process has read, or knows to be removed. */
+  /** Resources that this process has read. */
   readonly #seen = new Set<string>()
+  /** Resources that a peer has reported as removed. Their memory is kept, because a peer that is still being set up reports the same. */
+  readonly #removed = new Set<string>()
   /** Kept across epochs, which do not change the state of a connection. */
   readonly #lastReports = new Map<NodeId, CompleteReport>()
   #learnedAtMs: number
@@ -99,7 +101,7 @@ export class Knowledge {
     const isNew = isNewReport(before, this.reports, from)
     if (!isNew) return false
     this.reportChanges += 1
-    for (const name of removedResources(this.reported(from) ?? [], this.#options.state().self.node)) this.#seen.add(name)
+    for (const name of removedResources(this.reported(from) ?? [], this.#options.state().self.node)) this.#removed.add(name)
     return true
   }
 
@@ -167,7 +169,8 @@ export class Knowledge {
 
   /** Resources that may still come up after a boot. */
   awaited(): readonly string[] {
-    return awaitedResources(this.#remembered, this.#seen, this.#options.state(), this.#options.nowMs())
+    const expected = this.#remembered.filter((name) => !this.#removed.has(name))
+    return awaitedResources(expected, this.#seen, this.#options.state(), this.#options.nowMs())
   }
 
   /** Empty while the DRBD state is unknown. */
