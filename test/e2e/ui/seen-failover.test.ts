@@ -32,10 +32,10 @@ const filled = (query: string): string =>
     // What shows only more than zero shows nothing where all is well: here it is whether there is anything to compare.
     .replace(/ > 0$/, '')
 
-/** One after the other, with others between. */
+/** One after the other, with others between. The silence before the fence is shorter than the page's refresh: states.test.ts holds it. */
 const expected = [
   { answer: 'Yes', text: 'All rooms run' },
-  { answer: 'Not yet', text: 'room-b has been silent' },
+  { answer: 'Not yet', text: 'room-b is fenced' },
   { answer: 'No', text: 'roomfence confirm-dead --node b1,b2 --by NAME' },
   { answer: 'Not yet', text: 'Nothing to do' },
   { answer: 'Yes', text: 'room-b is fenced' },
@@ -45,6 +45,7 @@ let result: DemoResult
 let moments: readonly Moment[] = []
 let foreign: unknown
 let logged: readonly string[] = []
+const told: string[] = []
 const found = new Map<string, readonly Series[]>()
 const home = mkdtempSync(join(tmpdir(), 'seen-'))
 
@@ -62,8 +63,8 @@ beforeAll(async () => {
   process.env['TMPDIR'] = home
   const run = [process.execPath, program]
   const underWay = runDemo(
-    { watchdog: false, freeze: false, small: true, keep: true, program: run },
-    { log: () => undefined, story: () => undefined },
+    { watchdog: false, freeze: false, small: true, keep: true, hasReport: true, program: run },
+    { log: () => undefined, story: (line) => void told.push(line) },
   )
   const directory = await directoryOfDemo()
   const [page, scraping] = await Promise.all([watchPage(run, directory), scrape(directory, NODES)])
@@ -93,6 +94,11 @@ test('the page answers yes, not yet, no with the command, and yes again', () => 
     from = place
   }
   expect(foreign, 'what the page loads beside itself').toEqual([])
+})
+
+test('the demo prints a link to the report of its incident', () => {
+  const link = /file:\S+/.exec(told.join('\n'))?.[0] ?? ''
+  expect(readFileSync(new URL(link), 'utf8')).toContain('room-b was lost')
 })
 
 test('log lines have no duplicate fields, and name their level', () => {

@@ -21,7 +21,8 @@ const { panels } = JSON.parse(readFileSync(new URL('../../../deploy/dashboards/r
 }
 
 /** A folder with `@grafana/data` and `jsdom`. They are too large to be dependencies: CONTRIBUTING.md. */
-export const GRAFANA_DATA = process.env['GRAFANA_DATA']
+const GRAFANA_DATA = process.env['GRAFANA_DATA']
+if (!GRAFANA_DATA) throw new Error('set GRAFANA_DATA to a folder with @grafana/data and jsdom installed')
 
 function loadLibrary(folder: string) {
   const load = createRequire(join(folder, 'package.json'))
@@ -33,11 +34,10 @@ function loadLibrary(folder: string) {
 }
 
 /** Loading blocks this process for seconds, so it must not wait until a demo runs in it. */
-const loaded = GRAFANA_DATA === undefined ? undefined : loadLibrary(GRAFANA_DATA)
+const { library, rxjs } = loadLibrary(GRAFANA_DATA)
 
 /** By panel title, each value as `name: text (colour)`. */
 export async function statPanels(query: Query, clusters = 'demo'): Promise<Readonly<Record<string, readonly string[]>>> {
-  const { library, rxjs } = loaded ?? {}
   const theme = library.createTheme()
   const colours = new Map(
     ['green', 'red', 'orange', 'yellow', 'blue', 'gray'].map((name) => [theme.visualization.getColorByName(name), name]),

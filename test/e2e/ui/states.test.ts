@@ -32,7 +32,7 @@ import { DEMO_NAMESPACE } from '../../../src/testbed/stand-ins/cluster/fixtures.
 import { type Browser, openBrowser, type Page } from '../../support/browser.ts'
 import { withoutAgent } from '../../support/metrics-page.ts'
 import { scrape, type Scraping } from './scrape.ts'
-import { GRAFANA_DATA, statPanels } from './stat-panels.ts'
+import { statPanels } from './stat-panels.ts'
 import { linkOf } from './watch-page.ts'
 
 const { program, compileCache } = inject('bundle')
@@ -139,7 +139,7 @@ async function expectEverywhere(name: string, { answer, firstLine, verdicts, fai
       )
     }
     expect(await page.evaluate('document.querySelector("h1").textContent')).toBe(WORDS[answer])
-    if (GRAFANA_DATA) expect(await statPanels(scraping.instant)).toMatchObject(panels)
+    expect(await statPanels(scraping.instant)).toMatchObject(panels)
   }, SOON)
   await expectLayout(page, name)
   expect(controls.wrongs).toEqual([])
@@ -190,6 +190,7 @@ test('a real drill ends with every VM of the room, and with PASSED', async () =>
   const text = lines.join('\n')
   if (screenshots) writeFileSync(join(screenshots, 'drill.txt'), text)
   expect([exitCode, lines.at(-1)], text).toEqual([0, expect.stringMatching(/^PASSED/)])
+  expect(text).toMatch(/first restart ordered about \d+ s[^]*By the times of fence-1, VMs run again after \d+ to \d+ s/)
   for (const { name } of lost) expect(text).toMatch(new RegExp(`^vms/${name} +(?:runs +\\d+ s|off)`, 'm'))
   await untilReturned(controls, inA())
   await expectEverywhere('after-drill', HEALTHY)
@@ -245,7 +246,9 @@ test('after fencing is resumed, the incident has the whole stall of the survivin
   await controls.command('a1', ['resume'])
   await expectEverywhere('resumed', { ...FAILED_OVER, nodes: inA() })
   for (const node of inA()) {
-    const [incident] = (await surfacesOf(node)).status.overview.incidents
+    const { status, metrics } = await surfacesOf(node)
+    const [incident] = status.overview.incidents
+    expect(Math.max(...(metrics.match(/(?<=^roomfence_vm_stall_seconds\S+ )\S+/gm) ?? []).map(Number)), node).toBeGreaterThan(15)
     expect(Math.max(...(incident?.stalls.map(({ seconds }) => seconds) ?? [])), node).toBeGreaterThan(15)
   }
   await controls.powerOn(B)
@@ -288,7 +291,7 @@ test('every surface shows a VM that stays down', async () => {
   ).toEqual([`${DEMO_NAMESPACE}/${PINNED}`])
 })
 
-test.runIf(GRAFANA_DATA)('the dashboard keeps two clusters apart', async () => {
+test('the dashboard keeps two clusters apart', async () => {
   const panels = await statPanels(scraping.instant, '.*')
   const ofDemo = [...rooms('runs (green)', 'FENCED (red)'), 'demo: 1 (red)']
   expect([...(panels['Rooms'] ?? []), ...(panels['VMs not running'] ?? [])].sort()).toEqual(
