@@ -31,6 +31,7 @@ const removed: StorageEntry = {
 test('a replica that a peer reports as removed is no longer awaited, but its memory is kept', () => {
   const membership = fencing(first, 'a1')
   const { state } = agent('a1', { durable: { membership }, nowMs: 0 })
+  Object.assign(state.process, { bootedAtMs: 0 })
   const known: PeerMemory = {
     confirmation: 'confirmed',
     lostAtMs: -Infinity,
