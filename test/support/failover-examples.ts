@@ -1,11 +1,13 @@
 /** Objects for the tests of the failover, as small as can be. */
-import type { PersistentVolumeView, PodView, VirtualMachineInstanceView, VirtualMachineView } from '../../src/lib/kubernetes/resources.ts'
 import { clusterId, epoch, nodeId, room } from '../../src/consensus/protocol/ids.ts'
 import { type CommittedFence, emptyFenceStatus, type VmRecord } from '../../src/domain/failover/fence/fence.ts'
 import type { FailoverConfig } from '../../src/domain/failover/plan/config.ts'
 import type { PlanInput } from '../../src/domain/failover/plan/plan-input.ts'
 import { newRecord } from '../../src/domain/failover/plan/record.ts'
 import type { Snapshot } from '../../src/domain/failover/plan/snapshot.ts'
+import type { VirtualMachineInstanceView, VirtualMachineView } from '../../src/lib/kubernetes/kubevirt.ts'
+import type { PodView } from '../../src/lib/kubernetes/pod.ts'
+import type { PersistentVolumeView } from '../../src/lib/kubernetes/volumes.ts'
 
 /** What the configuration makes of nothing: test/conventions/configuration.test.ts compares the two. */
 export const defaultFailoverConfig: FailoverConfig = {
@@ -92,6 +94,7 @@ export const exampleVm = (name: string, more: Partial<VirtualMachineView> = {}):
   stateChanges: [],
   startFailure: undefined,
   isManualRecoveryNeeded: false,
+  failure: undefined,
   ...more,
 })
 
@@ -108,6 +111,9 @@ export const exampleVmi = (name: string, more: Partial<VirtualMachineInstanceVie
   isTerminating: false,
   claims: [name],
   unschedulable: undefined,
+  syncFailure: undefined,
+  pause: undefined,
+  notReady: undefined,
   runningAt: '',
   readyAt: '',
   ...more,
@@ -121,6 +127,7 @@ export const exampleVolume = (claim: string, more: Partial<PersistentVolumeView>
   accessModes: ['ReadWriteMany'],
   driver: 'linstor.csi.linbit.com',
   handle: `drbd-${claim}`,
+  attributes: [],
   isNodeLocal: false,
   ...more,
 })
@@ -156,7 +163,9 @@ const emptySnapshot: Snapshot = {
         taints: [],
         bootId: `boot-${name}`,
         isReady: true,
-        isCordoned: false,
+        system: { osImage: '', architecture: '', kernel: '' },
+        cordon: 'none',
+        amounts: {},
         volumesInUse: [],
       },
     ]),

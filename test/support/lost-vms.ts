@@ -2,7 +2,7 @@
 import type { Fence, FenceStatus, VmRecord } from '../../src/domain/failover/fence/fence.ts'
 import { fullName } from '../../src/domain/failover/fence/names.ts'
 import type { LiveVms, VmInventory } from '../../src/domain/failover/outcome/vm-outcome.ts'
-import { virtualMachineInstanceView, virtualMachineView } from '../../src/lib/kubernetes/resources.ts'
+import { virtualMachineInstanceView, virtualMachineView } from '../../src/lib/kubernetes/kubevirt.ts'
 import { exampleRecord } from './failover-examples.ts'
 import { fenceOfRoomB } from './watched.ts'
 

@@ -1,5 +1,5 @@
 /** Clusters for the tests of `check --pre`, built from objects as the API server returns them. */
-import { nodeView } from '../../src/lib/kubernetes/resources.ts'
+import { nodeView } from '../../src/lib/kubernetes/node.ts'
 import { type Check, type Finding, runChecks } from '../../src/report/check.ts'
 import type { Cluster, Pod } from '../../src/report/preflight/cluster.ts'
 import { podOf } from '../../src/report/preflight/read-cluster.ts'

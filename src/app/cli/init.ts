@@ -5,7 +5,7 @@ import { createHttpWitness } from '../../consensus/witness/http-client.ts'
 import { loadConfiguration } from '../../domain/config/load.ts'
 import { createKubeClient, type KubeClient } from '../../lib/kubernetes/client.ts'
 import { kubeconfigCredentials, serviceAccountCredentials } from '../../lib/kubernetes/credentials.ts'
-import { nodeView, paths } from '../../lib/kubernetes/resources.ts'
+import { listNodes } from '../../lib/kubernetes/node.ts'
 import { defaultPreferredRoom } from '../../report/preflight/checks.ts'
 import { createKey, initialise } from '../agent/genesis/init.ts'
 import { printLine } from './options.ts'
@@ -64,7 +64,7 @@ export async function whileAgentsStart<T>(attempt: () => Promise<T>, waitMs: num
 }
 
 async function detectPreferredRoom(client: KubeClient, roomLabel: string, only: readonly string[] | undefined): Promise<string> {
-  const { items } = await client.list(paths.nodes, { project: nodeView })
+  const items = await listNodes(client)
   return defaultPreferredRoom(
     items.filter(({ name }) => only?.includes(name) ?? true),
     roomLabel,

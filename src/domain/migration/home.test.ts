@@ -1,12 +1,14 @@
 import { expect, test } from 'vitest'
 import { exampleRecord } from '../../../test/support/failover-examples.ts'
+import { migratableView } from '../../lib/kubernetes/kubevirt.ts'
+import { nodeView } from '../../lib/kubernetes/node.ts'
 import { emptyFenceStatus, type Fence } from '../failover/fence/fence.ts'
-import { type Guest, hostOf } from './cluster.ts'
-import { planHomecoming, type MemberStatus } from './home.ts'
+import type { Guest } from './cluster.ts'
+import { type MemberStatus, planHomecoming } from './home.ts'
 
 const MODEL = 'cpu-model-migration.node.kubevirt.io/'
 const NODES = ['a1', 'b1', 'b2']
-const hosts = NODES.map((name) => hostOf({ metadata: { name, labels: { room: name[0], [`${MODEL}Old`]: 'true' } } }, 'room'))
+const nodes = NODES.map((name) => nodeView({ metadata: { name, labels: { room: name[0], [`${MODEL}Old`]: 'true' } } }))
 const fence = (epoch: number, node: string) =>
   ({ spec: { epoch }, status: { ...emptyFenceStatus, workloads: [exampleRecord('db', { node, state: 'running' })] } }) as unknown as Fence
 const preferring = (...terms: readonly (readonly [weight: number, operator: string, room: string])[]): Partial<Guest> => {
@@ -20,19 +22,7 @@ const preferring = (...terms: readonly (readonly [weight: number, operator: stri
 /** One VM, which runs on a1. */
 function planFor(more: Partial<Guest>, fences: readonly Fence[] = [], standings: Readonly<Record<string, string>> = {}) {
   const guest: Guest = {
-    namespace: 'apps',
-    name: 'db',
-    uid: 'db',
-    isRunning: true,
-    startingSinceMs: undefined,
-    replacedClaims: [],
-    node: 'a1',
-    nextNode: '',
-    refusal: '',
-    lastFailure: { migration: '', reason: '' },
-    hasVm: true,
-    hasHostModel: true,
-    preferences: [],
+    ...migratableView({ metadata: { namespace: 'apps', name: 'db', uid: 'db' }, status: { phase: 'Running', nodeName: 'a1' } }),
     notedHome: '',
     launcher: undefined,
     ...more,
@@ -40,8 +30,7 @@ function planFor(more: Partial<Guest>, fences: readonly Fence[] = [], standings:
   const members = NODES.map(
     (node): MemberStatus => ({ node, room: node.slice(0, 1), standing: standings[node] ?? 'voting', isInMaintenance: false }),
   )
-  const usage = { nodes: [], pods: [] }
-  return planHomecoming({ site: { roomLabel: 'room', hosts, guests: [guest], usage }, fences, members })
+  return planHomecoming({ site: { roomLabel: 'room', nodes, pods: [], guests: [guest] }, fences, members })
 }
 
 test.each<[string, Partial<Guest>, Fence[], string | undefined]>([

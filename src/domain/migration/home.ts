@@ -1,8 +1,9 @@
 /** Each VM's home room, and whether it can migrate there now (docs/operations.md, "Home rooms"). Pure. */
+import type { NodeView } from '../../lib/kubernetes/node.ts'
 import { listAt, numberAt, textAt, texts } from '../../lib/kubernetes/reading.ts'
 import type { Fence } from '../failover/fence/fence.ts'
 import { fullName } from '../failover/fence/names.ts'
-import type { Guest, Host, Site } from './cluster.ts'
+import { type Guest, roomOfNode, roomsOfSite, type Site } from './cluster.ts'
 import { obstaclesOf } from './obstacles.ts'
 
 /** A member of the cluster, as an agent's status shows it. */
@@ -35,17 +36,14 @@ export interface HomeInput {
   readonly members: readonly MemberStatus[]
 }
 
-const roomOf = ({ hosts }: Site, node: string): string => hosts.find(({ name }) => name === node)?.room ?? ''
-
 /** The one room that the VM's preferred node affinity weighs highest, if there is one. */
-export function preferredRoom({ preferences }: Guest, { hosts, roomLabel }: Site): string | undefined {
+export function preferredRoom({ preferences }: Guest, site: Site): string | undefined {
   const weightOf = (room: string, term: unknown): number => {
-    const rules = listAt(term, 'preference', 'matchExpressions').filter((rule) => textAt(rule, 'key') === roomLabel)
+    const rules = listAt(term, 'preference', 'matchExpressions').filter((rule) => textAt(rule, 'key') === site.roomLabel)
     const admits = (rule: unknown): boolean => textAt(rule, 'operator') === (texts(listAt(rule, 'values')).includes(room) ? 'In' : 'NotIn')
     return rules.length > 0 && rules.every(admits) ? (numberAt(term, 'weight') ?? 0) : 0
   }
-  const [first, second] = [...new Set(hosts.map(({ room }) => room))]
-    .filter((room) => room !== '')
+  const [first, second] = roomsOfSite(site)
     .map((room) => ({ room, weight: preferences.reduce<number>((sum, term) => sum + weightOf(room, term), 0) }))
     .toSorted((a, b) => b.weight - a.weight)
   return first && first.weight > (second?.weight ?? 0) ? first.room : undefined
@@ -57,7 +55,7 @@ function fencedFrom({ site, fences }: HomeInput): ReadonlyMap<string, string> {
     .toSorted((a, b) => a.spec.epoch - b.spec.epoch)
     .flatMap(({ status }) => status.workloads)
     .filter(({ kind, state }) => kind !== 'Pod' && state === 'running')
-  return new Map(moved.map((workload) => [fullName(workload), roomOf(site, workload.node)]))
+  return new Map(moved.map((workload) => [fullName(workload), roomOfNode(site, workload.node)]))
 }
 
 /** A node votes only when its replicas are in sync. During its quarantine, a VM that migrated there would be paused. */
@@ -76,12 +74,12 @@ function whyClosed(room: string, members: readonly MemberStatus[]): string | und
   return (untainted.length === 0 ? inRoom : untainted).map(whyNotBack).find((why) => why !== undefined)
 }
 
-const isBack = (host: Host, members: readonly MemberStatus[]): boolean =>
+const isBack = (host: NodeView, members: readonly MemberStatus[]): boolean =>
   members.every((member) => member.node !== host.name || whyNotBack(member) === undefined)
 
 export interface ReturnPlan extends Homecoming {
   /** Nodes that `evacuate` cordoned, and that are in service again. */
-  readonly uncordon: readonly Host[]
+  readonly uncordon: readonly NodeView[]
   /** Members that this plan needs, and that are on their way back. */
   readonly awaited: readonly MemberStatus[]
   /** VMs that are at home and no longer need their annotation. */
@@ -92,28 +90,28 @@ export function planHomecoming(input: HomeInput): ReturnPlan {
   const { site, members } = input
   const fenced = fencedFrom(input)
   const homeOf = (guest: Guest): string => preferredRoom(guest, site) ?? (guest.notedHome || (fenced.get(fullName(guest)) ?? ''))
-  const running = site.guests.filter(({ isRunning }) => isRunning)
+  const running = site.guests.filter(({ phase }) => phase === 'Running')
   const away = Map.groupBy(
-    running.filter((guest) => !['', roomOf(site, guest.node)].includes(homeOf(guest))),
+    running.filter((guest) => !['', roomOfNode(site, guest.nodeName)].includes(homeOf(guest))),
     homeOf,
   )
   const vms = [...away].flatMap(([home, guests]) => {
-    const targets = site.hosts.filter((host) => host.room === home && host.cordon !== 'other' && isBack(host, members))
+    const targets = site.nodes.filter((host) => host.labels[site.roomLabel] === home && host.cordon !== 'other' && isBack(host, members))
     const [closed, obstacles] = [whyClosed(home, members), obstaclesOf(site, guests, targets, { [site.roomLabel]: home })]
-    return guests.map(({ namespace, name, node, uid }) => ({
+    return guests.map(({ namespace, name, nodeName, uid }) => ({
       namespace,
       name,
-      runsOn: node,
+      runsOn: nodeName,
       home,
       waitsFor: closed ?? obstacles.get(uid) ?? '',
     }))
   })
-  const cordoned = site.hosts.filter(({ cordon }) => cordon === 'evacuate')
+  const cordoned = site.nodes.filter(({ cordon }) => cordon === 'evacuate')
   const isNeeded = ({ node, room }: MemberStatus): boolean => away.has(room) || cordoned.some(({ name }) => name === node)
   // Without its annotation, an old fence could name another home.
   const isSettled = (guest: Guest): boolean =>
     guest.notedHome !== '' &&
-    [roomOf(site, guest.node), fenced.get(fullName(guest)) ?? guest.notedHome].every((room) => room === guest.notedHome)
+    [roomOfNode(site, guest.nodeName), fenced.get(fullName(guest)) ?? guest.notedHome].every((room) => room === guest.notedHome)
   return {
     roomLabel: site.roomLabel,
     vms,

@@ -33,7 +33,7 @@ async function obstacles(vms: readonly ReturnType<typeof vm>[], persistentvolume
     items: (objects[path.split('/').at(-1) ?? ''] ?? []).flatMap((object) => [project(object)].filter((one) => one !== undefined)),
   })
   const site = await readSite({ list } as unknown as KubeClient, ROOM)
-  const [guests, targets] = [site.guests.filter(({ node }) => node === 'b1'), site.hosts.filter(({ name }) => name !== 'b1')]
+  const [guests, targets] = [site.guests.filter(({ nodeName }) => nodeName === 'b1'), site.nodes.filter(({ name }) => name !== 'b1')]
   return [...obstaclesOf(site, guests, targets).values()]
 }
 

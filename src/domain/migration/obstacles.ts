@@ -1,12 +1,12 @@
 /** Predicts which VMs cannot migrate to a set of nodes. Pure. */
+import type { NodeView } from '../../lib/kubernetes/node.ts'
 import type { Labels } from '../../lib/kubernetes/scheduling.ts'
 import type { SeenCluster } from '../failover/capacity/read-cluster.ts'
 import { FENCED_TAINT_KEY, fullName } from '../failover/fence/names.ts'
 import { capacityAfterLoss, type Fit, fitText } from '../scheduling/capacity.ts'
-import type { CountedPod } from '../scheduling/placement.ts'
-import type { Guest, Host, Site } from './cluster.ts'
+import { CORDON_TAINT, type CountedPod } from '../scheduling/placement.ts'
+import type { Guest, Site } from './cluster.ts'
 
-const CORDON_TAINT = 'node.kubernetes.io/unschedulable'
 const MODEL = 'cpu-model-migration.node.kubevirt.io/'
 const FEATURE = 'cpu-feature.node.kubevirt.io/'
 const VENDOR = 'cpu-vendor.node.kubevirt.io/'
@@ -18,7 +18,7 @@ const endings = (labels: object, prefix: string): readonly string[] =>
  * The labels that KubeVirt requires of a migration's target. With the CPU model `host-model`, a guest keeps the processor of the node on
  * which it started. Its first migration takes that from the node's labels, and later ones from the selector of its launcher.
  */
-function processorLabels({ hasHostModel, launcher }: Guest, source: Host | undefined): readonly string[] {
+function processorLabels({ hasHostModel, launcher }: Guest, source: NodeView | undefined): readonly string[] {
   const [labels, selector] = [source?.labels ?? {}, launcher?.nodeSelector ?? {}]
   const vendor = endings(labels, VENDOR).map((name) => `${VENDOR}${name}`)
   const kept = Object.keys(selector).filter((key) => key.startsWith(MODEL) || key.startsWith(FEATURE))
@@ -33,7 +33,7 @@ function processorLabels({ hasHostModel, launcher }: Guest, source: Host | undef
 function ownObstacle(
   { refusal }: Guest,
   processor: readonly string[],
-  targets: readonly Host[],
+  targets: readonly NodeView[],
   fenced: ReadonlySet<string>,
 ): string | undefined {
   if (refusal !== '') return `it cannot migrate: ${refusal}`
@@ -69,7 +69,7 @@ export function migrationFits(
     return selector ? [asTarget(pod, selector)] : []
   })
   return capacityAfterLoss(
-    nodes.map((node) => ({ ...node, taints: node.taints.filter(({ key }) => key !== CORDON_TAINT) })),
+    nodes.map((node) => ({ ...node, cordon: 'none', taints: node.taints.filter(({ key }) => key !== CORDON_TAINT.key) })),
     [...pods.map((pod) => ({ ...pod, isStayingBehind: true })), ...targetPods],
     new Set(nodes.map(({ name }) => name).filter((name) => !targets.has(name))),
   ).fits
@@ -77,23 +77,23 @@ export function migrationFits(
 
 /** Why each of `guests` cannot move to one of `targets`, by its uid. `addedSelector` is that of their migrations. */
 export function obstaclesOf(
-  { hosts, usage }: Site,
+  site: Site,
   guests: readonly Guest[],
-  targets: readonly Host[],
+  targets: readonly NodeView[],
   addedSelector: Labels = {},
 ): ReadonlyMap<string, string> {
   const obstacles = new Map<string, string>()
-  const fenced = new Set(usage.nodes.flatMap(({ name, taints }) => (taints.some(({ key }) => key === FENCED_TAINT_KEY) ? [name] : [])))
+  const fenced = new Set(site.nodes.flatMap(({ name, taints }) => (taints.some(({ key }) => key === FENCED_TAINT_KEY) ? [name] : [])))
   const moving: { readonly uid: string; readonly pod: string; readonly selector: Labels }[] = []
   for (const guest of guests) {
-    const source = hosts.find(({ name }) => name === guest.node)
+    const source = site.nodes.find(({ name }) => name === guest.nodeName)
     const processor = processorLabels(guest, source)
     const obstacle = ownObstacle(guest, processor, targets, fenced)
     const selector = { ...Object.fromEntries(processor.map((key) => [key, 'true'])), ...addedSelector }
     if (obstacle !== undefined) obstacles.set(guest.uid, obstacle)
     else if (guest.launcher) moving.push({ uid: guest.uid, pod: fullName({ ...guest, name: guest.launcher.name }), selector })
   }
-  const fits = migrationFits(usage, new Map(moving.map(({ pod, selector }) => [pod, selector])), new Set(targets.map(({ name }) => name)))
+  const fits = migrationFits(site, new Map(moving.map(({ pod, selector }) => [pod, selector])), new Set(targets.map(({ name }) => name)))
   for (const { uid, pod } of moving) {
     const fit = fits.get(pod)
     if (fit?.answer !== 'does-not-fit') continue

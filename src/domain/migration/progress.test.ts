@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import type { VmInstance } from './cluster.ts'
-import { migrationOf, progressOf } from './progress.ts'
+import { type MigratableView, migrationView } from '../../lib/kubernetes/kubevirt.ts'
+import { progressOf } from './progress.ts'
 
 test.each([
   [{ type: 'migrationBlockedByBackup', status: 'True', message: 'waiting for the backup' }, 'waiting for the backup'],
@@ -8,7 +8,7 @@ test.each([
   [{ type: 'migrationRejectedByResourceQuota', status: 'True' }, 'a ResourceQuota has no room for its target pod'],
   [{ type: 'migrationBlockedByBackup', status: 'False' }, ''],
 ])('a waiting migration shows the reason of %o', (condition, trouble) => {
-  expect(migrationOf({ status: { conditions: [condition] } }).trouble).toBe(trouble)
+  expect(migrationView({ status: { conditions: [condition] } }).trouble).toBe(trouble)
 })
 
 test.each([
@@ -16,6 +16,6 @@ test.each([
   [130_000, 'stuck'],
   [-3_600_000, 'stuck'],
 ])('a VM that has been starting for %i ms is %s', (wallMs, kind) => {
-  const instance = { uid: 'db', isRunning: false, startingSinceMs: 0 } as VmInstance
+  const instance = { uid: 'db', phase: 'Scheduling', startingSinceMs: 0 } as MigratableView
   expect(progressOf({ guest: instance, isDestination: () => false }, {}, { instance, migrations: [], wallMs }).kind).toBe(kind)
 })

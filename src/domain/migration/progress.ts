@@ -1,38 +1,8 @@
 /** The next step of one VM's live migration, from what KubeVirt shows now. Pure. */
-import { listAt, textAt } from '../../lib/kubernetes/reading.ts'
-import type { VmInstance } from './cluster.ts'
-
-export interface Migration {
-  readonly namespace: string
-  /** The name of the instance. */
-  readonly name: string
-  readonly uid: string
-  readonly phase: string
-  /** Why it failed or does not advance, if KubeVirt says so. */
-  readonly trouble: string
-}
-
-/** Every condition of a migration names something that holds it up. */
-function reasonOf(condition: unknown): readonly string[] {
-  const type = textAt(condition, 'type')
-  if (textAt(condition, 'status') === 'False') return []
-  if (type === 'migrationRejectedByResourceQuota') return ['a ResourceQuota has no room for its target pod']
-  return [textAt(condition, 'message') || textAt(condition, 'reason') || type]
-}
-
-export function migrationOf(object: unknown): Migration {
-  const reasons = listAt(object, 'status', 'conditions').flatMap(reasonOf)
-  return {
-    namespace: textAt(object, 'metadata', 'namespace'),
-    name: textAt(object, 'spec', 'vmiName'),
-    uid: textAt(object, 'metadata', 'uid'),
-    phase: textAt(object, 'status', 'phase') || 'Pending',
-    trouble: textAt(object, 'status', 'migrationState', 'failureReason') || reasons.join('; '),
-  }
-}
+import type { MigratableView, MigrationView } from '../../lib/kubernetes/kubevirt.ts'
 
 export interface Move {
-  readonly guest: VmInstance
+  readonly guest: MigratableView
   readonly isDestination: (node: string) => boolean
   /** Added to the selector of its target pod. */
   readonly nodeSelector?: Readonly<Record<string, string>>
@@ -57,13 +27,13 @@ const START_TIMEOUT_MS = 120_000
 export const STUCK_TEXT = 'it does not run: it has been starting for over 2 min'
 
 /** No guest runs in such a VM, so nothing is lost when its node is rebooted. A clock that is far off must not prolong the wait. */
-export const isStuck = ({ startingSinceMs }: VmInstance, wallMs: number): boolean =>
+export const isStuck = ({ startingSinceMs }: MigratableView, wallMs: number): boolean =>
   startingSinceMs !== undefined && Math.abs(wallMs - startingSinceMs) > START_TIMEOUT_MS
 
 interface Seen {
-  readonly instance: VmInstance | undefined
+  readonly instance: MigratableView | undefined
   /** Those of this VM. */
-  readonly migrations: readonly Migration[]
+  readonly migrations: readonly MigrationView[]
   readonly wallMs: number
 }
 
@@ -74,19 +44,19 @@ export function progressOf(move: Move, attempt: MigrationAttempt, { instance, mi
   if (active) return { kind: 'waiting', text: `migration ${active.phase}`, trouble: active.trouble }
   if (isStuck(instance, wallMs)) return { kind: 'stuck', text: STUCK_TEXT }
   if (instance.startingSinceMs !== undefined) return { kind: 'waiting', text: 'it is still starting', trouble: '' }
-  if (!instance.isRunning) return { kind: 'failed', text: 'KubeVirt does not know whether it runs' }
-  if (move.isDestination(instance.node)) return { kind: 'moved', text: 'migrated' }
+  if (instance.phase !== 'Running') return { kind: 'failed', text: 'KubeVirt does not know whether it runs' }
+  if (move.isDestination(instance.nodeName)) return { kind: 'moved', text: 'migrated' }
   if (attempt.refusal !== undefined) return { kind: 'failed', text: `refused: ${attempt.refusal}` }
   if (attempt.uid === undefined) return { kind: 'start' }
   const own = migrations.find(({ uid }) => uid === attempt.uid)
   if (!own) return { kind: 'failed', text: 'its migration was cancelled' }
-  if (own.phase === 'Succeeded') return { kind: 'failed', text: `KubeVirt moved it to ${instance.node} instead` }
+  if (own.phase === 'Succeeded') return { kind: 'failed', text: `KubeVirt moved it to ${instance.nodeName} instead` }
   const reason = own.trouble || attempt.trouble || `see kubectl -n ${instance.namespace} describe vmim`
   return { kind: 'failed', text: `migration failed: ${reason}` }
 }
 
 export const migrationManifest = (
-  { namespace, name }: Pick<VmInstance, 'namespace' | 'name'>,
+  { namespace, name }: Pick<MigratableView, 'namespace' | 'name'>,
   addedNodeSelector: Move['nodeSelector'],
 ): object => ({
   apiVersion: 'kubevirt.io/v1',

@@ -1,6 +1,6 @@
 /** The objects of a Piraeus installation, their pod templates, and the tools that deploy them. Pure. */
+import { tolerationsOf } from '../../lib/kubernetes/pod.ts'
 import { at, listAt, mapAt, textAt } from '../../lib/kubernetes/reading.ts'
-import type { Toleration } from '../../lib/kubernetes/resources.ts'
 import { toleratesFence } from '../failover/fence/taints.ts'
 
 export const PIRAEUS_API = 'piraeus.io/v1'
@@ -39,8 +39,6 @@ export const podSpecOf = (workload: ApiObject): unknown => at(workload, 'spec', 
 
 export const containerOf = (workload: ApiObject, name: string): unknown =>
   listAt(podSpecOf(workload), 'containers').find((container) => textAt(container, 'name') === name)
-
-export const tolerationsOf = (spec: unknown): readonly Toleration[] => listAt(spec, 'tolerations') as readonly Toleration[]
 
 export const runsOnFencedNode = (workload: ApiObject): boolean => toleratesFence(tolerationsOf(podSpecOf(workload)))
 

@@ -1,5 +1,6 @@
 /** The objects that a Piraeus installation needs for roomfence. A plan keeps what the site has, and never turns freeze mode off. Pure. */
 import { isDeepStrictEqual } from 'node:util'
+import { tolerationsOf } from '../../lib/kubernetes/pod.ts'
 import { at, listAt, mapAt, textAt } from '../../lib/kubernetes/reading.ts'
 import { FENCED_TAINT_KEY, OUT_OF_SERVICE_TAINT_KEY } from '../failover/fence/names.ts'
 import { toleratesFence, toleratesTaint } from '../failover/fence/taints.ts'
@@ -9,7 +10,6 @@ import {
   type Piraeus,
   PIRAEUS_API,
   runsOnFencedNode,
-  tolerationsOf,
   usesHostNetwork,
   withField,
   workloadsOf,

@@ -3,7 +3,9 @@
  * pods reach the scheduler, so there are three answers. `fits` is proved for every order. `does-not-fit` means that the pod finds no node
  * in the order in which it is given. The rest is `unknown`. Pure.
  */
-import type { Amounts, Constraints, SchedulableNode } from '../../lib/kubernetes/scheduling.ts'
+import type { NodeView } from '../../lib/kubernetes/node.ts'
+import type { Amounts } from '../../lib/kubernetes/resources.ts'
+import type { Constraints } from '../../lib/kubernetes/scheduling.ts'
 import { fullName } from '../failover/fence/names.ts'
 import { type Contest, createGuarantee } from './guarantee.ts'
 import {
@@ -52,7 +54,7 @@ export interface Capacity {
  * @param fenced nodes that accept nothing, besides the lost ones
  */
 export function capacityAfterLoss(
-  nodes: readonly SchedulableNode[],
+  nodes: readonly NodeView[],
   pods: readonly CountedPod[],
   lost: ReadonlySet<string>,
   fenced: ReadonlySet<string> = new Set(),
@@ -110,15 +112,15 @@ function totalOf(amounts: readonly Amounts[]): Amount {
 }
 
 interface Simulation {
-  readonly placed: Map<CountedPod, SchedulableNode>
-  readonly free: ReadonlyMap<SchedulableNode, Free>
-  readonly podsOn: ReadonlyMap<SchedulableNode, Set<CountedPod>>
+  readonly placed: Map<CountedPod, NodeView>
+  readonly free: ReadonlyMap<NodeView, Free>
+  readonly podsOn: ReadonlyMap<NodeView, Set<CountedPod>>
   /** The lowest priority in the cluster. Pods with it have nothing to preempt. */
   readonly lowest: number
 }
 
 /** Places the pods in order. As in the scheduler, refused and preempted pods are tried again once the others are placed. */
-function simulate(movers: readonly Mover[], survivors: readonly SchedulableNode[], before: Placed) {
+function simulate(movers: readonly Mover[], survivors: readonly NodeView[], before: Placed) {
   const podsOn = new Map(survivors.map((node) => [node, new Set<CountedPod>()]))
   for (const [pod, node] of before) podsOn.get(node)?.add(pod)
   const lowest = [...before.keys(), ...movers.map(({ pod }) => pod)].reduce((least, { priority }) => Math.min(least, priority), Infinity)
@@ -148,7 +150,7 @@ function place(mover: Mover, simulation: Simulation): Refusal | undefined {
     if (nodes.length === 0) return { code: limit.filter }
   }
   // The scheduler's default score prefers the least allocated node.
-  const share = (node: SchedulableNode, resource: string): number => (free.get(node)?.[resource] ?? 0) / (node.amounts[resource] || 1)
+  const share = (node: NodeView, resource: string): number => (free.get(node)?.[resource] ?? 0) / (node.amounts[resource] || 1)
   const ranked = nodes.map((node) => ({ node, score: share(node, 'memory') + share(node, 'cpu') })).sort((a, b) => b.score - a.score)
   const chosen =
     ranked.find(({ node }) => lacking(pod.constraints.requests, free.get(node)) === undefined)?.node ?? preempt(pod, nodes, simulation)
@@ -160,11 +162,7 @@ function place(mover: Mover, simulation: Simulation): Refusal | undefined {
 }
 
 /** Removes pods of lower priority from the node where the most important victim matters least. @returns that node. */
-function preempt(
-  pod: CountedPod,
-  nodes: readonly SchedulableNode[],
-  { placed, free, podsOn, lowest }: Simulation,
-): SchedulableNode | undefined {
+function preempt(pod: CountedPod, nodes: readonly NodeView[], { placed, free, podsOn, lowest }: Simulation): NodeView | undefined {
   if (!pod.constraints.mayPreempt || pod.priority <= lowest) return undefined
   const options = nodes.flatMap((node) => {
     const lower = [...(podsOn.get(node) ?? [])].filter(({ priority }) => priority < pod.priority).sort((a, b) => b.priority - a.priority)
@@ -184,7 +182,7 @@ function preempt(
   )
   for (const victim of best?.victims ?? []) {
     placed.delete(victim)
-    podsOn.get(best?.node as SchedulableNode)?.delete(victim)
+    podsOn.get(best?.node as NodeView)?.delete(victim)
     take(best && free.get(best.node), victim, -1)
   }
   return best?.node
@@ -198,16 +196,12 @@ function preempt(
 
 interface Cluster {
   readonly movers: readonly Mover[]
-  readonly survivors: readonly SchedulableNode[]
+  readonly survivors: readonly NodeView[]
   readonly placed: Placed
 }
 
 /** The nodes that the pods in `fixed` leave to a mover. A spread excludes none, because it changes while the old pods are deleted. */
-function reachOf(
-  { pod, nodes, limits, anchors }: Mover,
-  fixed: Placed,
-  free: ReadonlyMap<SchedulableNode, Free>,
-): readonly SchedulableNode[] {
+function reachOf({ pod, nodes, limits, anchors }: Mover, fixed: Placed, free: ReadonlyMap<NodeView, Free>): readonly NodeView[] {
   if (pod.constraints.affinity.length > 0 && anchors.length === 0) return []
   const slacks = limits.filter(({ spread }) => !spread).map((limit) => slackOf(limit, pod, fixed))
   return nodes.filter(
@@ -216,8 +210,8 @@ function reachOf(
 }
 
 /** @returns whether pods of lower priority can be what keeps a pod off a node. Only then does preempting them help it. */
-function obstructionOf(rivals: Contest['rivals'], free: Contest['free']): (mover: Mover, node: SchedulableNode) => boolean {
-  const crowded = new Map([...free].map(([node, amounts]): readonly [SchedulableNode, Free] => [node, { ...amounts }]))
+function obstructionOf(rivals: Contest['rivals'], free: Contest['free']): (mover: Mover, node: NodeView) => boolean {
+  const crowded = new Map([...free].map(([node, amounts]): readonly [NodeView, Free] => [node, { ...amounts }]))
   for (const [pod, nodes] of rivals) for (const node of nodes) take(crowded.get(node), pod)
   return ({ pod, limits }, node) =>
     Object.keys(pod.constraints.requests).some((resource) => (crowded.get(node)?.[resource] ?? 0) < 0) ||
@@ -234,7 +228,7 @@ function contestsAt(level: number, { movers, survivors, placed }: Cluster, certa
   const residents = [...placed].filter(([, node]) => survivors.includes(node))
   const kept = keptAt(level, placed)
   const left = freeOf(survivors, kept)
-  const lists = new Map<string, readonly SchedulableNode[]>()
+  const lists = new Map<string, readonly NodeView[]>()
   const rivals = [
     ...movers.map((mover) => {
       const nodes = reachOf(mover, kept, left)
@@ -263,7 +257,7 @@ function contestsAt(level: number, { movers, survivors, placed }: Cluster, certa
  * which it is tried on, so it may not end a conflict with a larger domain. And if the anti-affinity was the victim's, the scheduler of
  * Kubernetes 1.34 removes the victim but leaves the pod Pending.
  */
-function afterPreemption(mover: Mover, victimsBelow: number, nodes: readonly SchedulableNode[]): Mover | undefined {
+function afterPreemption(mover: Mover, victimsBelow: number, nodes: readonly NodeView[]): Mover | undefined {
   const isKept = ({ priority }: CountedPod): boolean => priority >= victimsBelow
   const isByNode = ({ spread, isTheirs, domainOf }: Limit): boolean =>
     !spread && !isTheirs && new Set(nodes.map(domainOf)).size === nodes.length

@@ -6,16 +6,17 @@
  * only when these shares add up to 1. Give each node a weight. Each rival goes to one node, so it adds at most its best weighted share. If
  * the sum over all rivals is less than the sum of the weights, some node is never full. That holds for any weights, so several are tried.
  */
-import type { Amounts, SchedulableNode } from '../../lib/kubernetes/scheduling.ts'
+import type { NodeView } from '../../lib/kubernetes/node.ts'
+import type { Amounts } from '../../lib/kubernetes/resources.ts'
 import { cached, type CountedPod, lacking, type Mover, nearAnchors, type Placed, slackOf } from './placement.ts'
 
 export interface Contest {
   /** The pods that stay where they are. */
   readonly placed: Placed
   /** What each node has for the pod and its rivals. */
-  readonly free: ReadonlyMap<SchedulableNode, Amounts>
+  readonly free: ReadonlyMap<NodeView, Amounts>
   /** Every pod that may be scheduled before it, with the nodes where it may land. It includes the pod itself. */
-  readonly rivals: ReadonlyMap<CountedPod, readonly SchedulableNode[]>
+  readonly rivals: ReadonlyMap<CountedPod, readonly NodeView[]>
   /** Whether a pod that stays may be preempted, and so cannot be relied on for an affinity. */
   readonly mayBePreempted: (pod: CountedPod) => boolean
   /** Moving pods that are already proved to find a node. */
@@ -26,16 +27,16 @@ export interface Contest {
 
 interface Slack {
   readonly limit: Mover['limits'][number]
-  readonly slack: (node: SchedulableNode) => number
+  readonly slack: (node: NodeView) => number
 }
 
 interface Group {
   readonly requests: Amounts
-  readonly nodes: ReadonlySet<SchedulableNode>
+  readonly nodes: ReadonlySet<NodeView>
   readonly pods: ReadonlySet<CountedPod>
 }
 
-type Weights = ReadonlyMap<SchedulableNode, number>
+type Weights = ReadonlyMap<NodeView, number>
 
 /** Bounds the work for each pod. Beyond this, similar rivals are counted as if each were the largest of them. */
 const MAX_GROUPS = 48
@@ -45,7 +46,7 @@ const MAX_WORK = 10_000
 const MARGIN = 1 - 1e-9
 
 function groupsOf(rivals: Contest['rivals']): readonly Group[] {
-  const keyOf = ([{ constraints }, nodes]: readonly [CountedPod, readonly SchedulableNode[]]): string =>
+  const keyOf = ([{ constraints }, nodes]: readonly [CountedPod, readonly NodeView[]]): string =>
     `${JSON.stringify(constraints.requests)} ${nodes.map(({ name }) => name).join()}`
   const memoryOf = (group: readonly (readonly [CountedPod, unknown])[]): number => group[0]?.[0].constraints.requests['memory'] ?? 0
   const exact = [...Map.groupBy(rivals, keyOf).values()].sort((a, b) => memoryOf(a) - memoryOf(b))
@@ -70,7 +71,7 @@ interface Attempt {
 function attemptsOf(
   requests: Amounts,
   own: number,
-  open: readonly SchedulableNode[],
+  open: readonly NodeView[],
   groups: readonly Group[],
   free: Contest['free'],
 ): readonly Attempt[] {
@@ -97,15 +98,15 @@ function attemptsOf(
 }
 
 /** @returns whether a node will satisfy the pod's affinity, wherever the pods that it requires end up. */
-function certainlyNear(mover: Mover, { placed, rivals, mayBePreempted, certain }: Contest): (node: SchedulableNode) => boolean {
+function certainlyNear(mover: Mover, { placed, rivals, mayBePreempted, certain }: Contest): (node: NodeView) => boolean {
   const { pod, anchors } = mover
-  const stays = (anchor: CountedPod): SchedulableNode | undefined => (mayBePreempted(anchor) ? undefined : placed.get(anchor))
+  const stays = (anchor: CountedPod): NodeView | undefined => (mayBePreempted(anchor) ? undefined : placed.get(anchor))
   const isNearStaying = nearAnchors(
     mover,
     anchors.flatMap((anchor) => stays(anchor) ?? []),
   )
-  const nearEach = new Map<readonly SchedulableNode[], readonly ((node: SchedulableNode) => boolean)[]>()
-  const landsNear = (anchor: CountedPod, node: SchedulableNode): boolean => {
+  const nearEach = new Map<readonly NodeView[], readonly ((node: NodeView) => boolean)[]>()
+  const landsNear = (anchor: CountedPod, node: NodeView): boolean => {
     const nodes = rivals.get(anchor)
     return (
       nodes !== undefined && cached(nearEach, nodes, () => nodes.map((one) => nearAnchors(mover, [one]))).every((isNear) => isNear(node))
@@ -118,12 +119,7 @@ function certainlyNear(mover: Mover, { placed, rivals, mayBePreempted, certain }
     (anchors.includes(pod) && anchors.every((anchor) => anchor === pod || (!placed.has(anchor) && landsNear(anchor, node))))
 }
 
-function marginsOf(
-  requests: Amounts,
-  slacks: readonly Slack[],
-  open: readonly SchedulableNode[],
-  free: Contest['free'],
-): readonly Margin[] {
+function marginsOf(requests: Amounts, slacks: readonly Slack[], open: readonly NodeView[], free: Contest['free']): readonly Margin[] {
   const limits = slacks.map(({ limit: { pods, domainOf }, slack }) => ({ pods: new Set(pods), domainOf, slack }))
   return open.flatMap((node): readonly Margin[] => [
     ...Object.entries(requests).map(
@@ -189,7 +185,7 @@ function weightings(shares: readonly (readonly number[])[], counts: readonly num
 function filledByLimit({ limit: { pods, domainOf }, slack }: Slack, weights: Weights, own: CountedPod, rivals: Contest['rivals']): number {
   const byDomain = new Map<string | undefined, number>()
   for (const [node, weight] of weights) byDomain.set(domainOf(node), (byDomain.get(domainOf(node)) ?? 0) + weight / (slack(node) + 1))
-  const best = new Map<readonly SchedulableNode[], number>()
+  const best = new Map<readonly NodeView[], number>()
   return pods.reduce((sum, pod) => {
     const nodes = pod === own ? undefined : rivals.get(pod)
     return nodes ? sum + cached(best, nodes, () => nodes.reduce((most, node) => Math.max(most, byDomain.get(domainOf(node)) ?? 0), 0)) : sum
@@ -201,12 +197,12 @@ function filledByLimit({ limit: { pods, domainOf }, slack }: Slack, weights: Wei
 
 /** Something of which a node can spare only so much before it refuses the pod: a resource, or the slack of a limit. */
 export interface Margin {
-  readonly node: SchedulableNode
+  readonly node: NodeView
   readonly spare: number
   /** What the pod itself needs. Rivals can use this as well, but no more than that. */
   readonly own: number
   /** How much of it a rival uses up if it lands on that node. */
-  readonly usedBy: (rival: CountedPod, landsOn: SchedulableNode) => number
+  readonly usedBy: (rival: CountedPod, landsOn: NodeView) => number
 }
 
 /** Beyond these, the search gives up, so that the agent is never stalled. */
@@ -215,7 +211,7 @@ const MAX_NODES = 8
 const MAX_STEPS_FOR_ONE = 3_000
 const MAX_STEPS = 30_000
 
-type Rivals = readonly (readonly [CountedPod, readonly SchedulableNode[]])[]
+type Rivals = readonly (readonly [CountedPod, readonly NodeView[]])[]
 
 const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0)
 

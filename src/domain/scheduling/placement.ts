@@ -2,17 +2,10 @@
  * The scheduler's hard filters, prepared once for a cluster without its lost nodes. Rules between pods become `Limit`s, so that both the
  * simulation and the guarantee can count with them. Pure.
  */
-import type { PodView } from '../../lib/kubernetes/resources.ts'
-import {
-  type Amounts,
-  type Constraints,
-  type HostPort,
-  matchesAll,
-  type NodeTerms,
-  type PodTerm,
-  type SchedulableNode,
-  type Spread,
-} from '../../lib/kubernetes/scheduling.ts'
+import type { NodeView } from '../../lib/kubernetes/node.ts'
+import type { PodView } from '../../lib/kubernetes/pod.ts'
+import type { Amounts } from '../../lib/kubernetes/resources.ts'
+import { type Constraints, type HostPort, matchesAll, type NodeTerms, type PodTerm, type Spread } from '../../lib/kubernetes/scheduling.ts'
 import { toleratesTaint } from '../failover/fence/taints.ts'
 
 export interface CountedPod extends Pick<PodView, 'namespace' | 'name' | 'nodeName' | 'priority' | 'labels'> {
@@ -32,15 +25,15 @@ export interface Limit {
   /** The rule belongs to `pods`, and not to the pod that it keeps out. */
   readonly isTheirs?: true
   /** Undefined if the node is in no domain. */
-  readonly domainOf: (node: SchedulableNode) => string | undefined
+  readonly domainOf: (node: NodeView) => string | undefined
   /** For a topology spread: the domains that it compares, and the nodes whose pods count. */
-  readonly spread?: { readonly rule: Spread; readonly domains: readonly string[]; readonly nodes: ReadonlySet<SchedulableNode> }
+  readonly spread?: { readonly rule: Spread; readonly domains: readonly string[]; readonly nodes: ReadonlySet<NodeView> }
 }
 
 export interface Mover {
   readonly pod: CountedPod
   /** The survivors that pass the filters which do not depend on other pods. Pods with equal rules share this array. */
-  readonly nodes: readonly SchedulableNode[]
+  readonly nodes: readonly NodeView[]
   /** The filter that removed the last node, if none is left. */
   readonly refusedBy: Filter | undefined
   readonly limits: readonly Limit[]
@@ -48,7 +41,7 @@ export interface Mover {
   readonly anchors: readonly CountedPod[]
 }
 
-const matchesTerms = (terms: NodeTerms | undefined, { name, labels }: SchedulableNode): boolean =>
+const matchesTerms = (terms: NodeTerms | undefined, { name, labels }: NodeView): boolean =>
   terms === undefined ||
   terms.some(
     ({ matchExpressions = [], matchFields = [] }) =>
@@ -57,19 +50,19 @@ const matchesTerms = (terms: NodeTerms | undefined, { name, labels }: Schedulabl
       matchesAll(matchFields, { 'metadata.name': name }),
   )
 
-const isSelected = ({ nodeSelector, nodeAffinity }: Constraints, node: SchedulableNode): boolean =>
+const isSelected = ({ nodeSelector, nodeAffinity }: Constraints, node: NodeView): boolean =>
   Object.entries(nodeSelector).every(([key, value]) => node.labels[key] === value) && matchesTerms(nodeAffinity, node)
 
-const isTolerated = ({ tolerations }: Constraints, { taints }: SchedulableNode): boolean =>
+export const CORDON_TAINT = { key: 'node.kubernetes.io/unschedulable', effect: 'NoSchedule' }
+
+const isTolerated = ({ tolerations }: Constraints, { taints, cordon }: NodeView): boolean =>
+  (cordon === 'none' || toleratesTaint(tolerations, CORDON_TAINT)) &&
   taints.every((taint) => taint.effect === 'PreferNoSchedule' || toleratesTaint(tolerations, taint))
 
-const hasKeys = (terms: readonly PodTerm[], { labels }: SchedulableNode): boolean => terms.every(({ topologyKey }) => topologyKey in labels)
+const hasKeys = (terms: readonly PodTerm[], { labels }: NodeView): boolean => terms.every(({ topologyKey }) => topologyKey in labels)
 
-function candidatesOf(
-  { constraints, volumeAffinities }: CountedPod,
-  survivors: readonly SchedulableNode[],
-): Pick<Mover, 'nodes' | 'refusedBy'> {
-  const filters: readonly (readonly [Filter, (node: SchedulableNode) => boolean])[] = [
+function candidatesOf({ constraints, volumeAffinities }: CountedPod, survivors: readonly NodeView[]): Pick<Mover, 'nodes' | 'refusedBy'> {
+  const filters: readonly (readonly [Filter, (node: NodeView) => boolean])[] = [
     ['NoNode', () => true],
     ['NodeAffinity', (node) => isSelected(constraints, node)],
     ['VolumeAffinity', (node) => volumeAffinities.every((terms) => matchesTerms(terms, node))],
@@ -139,7 +132,7 @@ function limitsByOthers(
 }
 
 /** A lost node stays a domain of a spread, with no pods in it, unless the rule honours taints. That often keeps replacements Pending. */
-function spreadOf(rule: Spread, constraints: Constraints, nodes: readonly SchedulableNode[], usable: ReadonlySet<SchedulableNode>) {
+function spreadOf(rule: Spread, constraints: Constraints, nodes: readonly NodeView[], usable: ReadonlySet<NodeView>) {
   const counted = nodes.filter(
     (node) =>
       hasKeys(constraints.spread, node) &&
@@ -151,17 +144,13 @@ function spreadOf(rule: Spread, constraints: Constraints, nodes: readonly Schedu
 
 export function moversOf(
   moving: readonly CountedPod[],
-  {
-    nodes,
-    pods,
-    survivors,
-  }: Readonly<Record<'nodes' | 'survivors', readonly SchedulableNode[]>> & { readonly pods: readonly CountedPod[] },
+  { nodes, pods, survivors }: Readonly<Record<'nodes' | 'survivors', readonly NodeView[]>> & { readonly pods: readonly CountedPod[] },
 ): readonly Mover[] {
   const select = createSelection(pods)
   const byOthers = limitsByOthers(pods, select)
   const withPorts = pods.filter(({ constraints }) => constraints.hostPorts.length > 0)
   const usable = new Set(survivors)
-  const lists = new Map<string, readonly SchedulableNode[]>()
+  const lists = new Map<string, readonly NodeView[]>()
   const ownRules = new Map<Constraints, Pick<Mover, 'limits' | 'anchors'>>()
   const rulesOf = (constraints: Constraints): Pick<Mover, 'limits' | 'anchors'> => {
     const { antiAffinity, spread, hostPorts, affinity } = constraints
@@ -194,7 +183,7 @@ export function moversOf(
 }
 
 /** Where each pod runs. Moving pods that have no node yet are absent. */
-export type Placed = ReadonlyMap<CountedPod, SchedulableNode>
+export type Placed = ReadonlyMap<CountedPod, NodeView>
 
 /**
  * @param mayLeave pods that count against their own domain, but cannot be relied on to even out a spread
@@ -205,7 +194,7 @@ export function slackOf(
   pod: CountedPod,
   placed: Placed,
   mayLeave: (other: CountedPod) => boolean = () => false,
-): (node: SchedulableNode) => number {
+): (node: NodeView) => number {
   // With a single domain there is no skew.
   if (spread && spread.domains.length === 1 && spread.rule.minDomains <= 1) return () => Infinity
   const counts = new Map<string | undefined, number>()
@@ -223,7 +212,7 @@ export function slackOf(
 }
 
 /** @returns whether a node has an anchor in its domain of every affinity term. */
-export function nearAnchors({ pod }: Mover, anchorNodes: readonly SchedulableNode[]): (node: SchedulableNode) => boolean {
+export function nearAnchors({ pod }: Mover, anchorNodes: readonly NodeView[]): (node: NodeView) => boolean {
   const terms = pod.constraints.affinity.map(({ topologyKey: key }) => ({
     key,
     domains: new Set(anchorNodes.map(({ labels }) => labels[key])),
@@ -243,8 +232,8 @@ export function take(free: Free | undefined, { constraints }: CountedPod, sign =
   if (free) for (const [resource, amount] of Object.entries(constraints.requests)) free[resource] = (free[resource] ?? 0) - sign * amount
 }
 
-export function freeOf(survivors: readonly SchedulableNode[], placed: Iterable<readonly [CountedPod, SchedulableNode]>) {
-  const free = new Map(survivors.map((node): readonly [SchedulableNode, Free] => [node, { ...node.amounts }]))
+export function freeOf(survivors: readonly NodeView[], placed: Iterable<readonly [CountedPod, NodeView]>) {
+  const free = new Map(survivors.map((node): readonly [NodeView, Free] => [node, { ...node.amounts }]))
   for (const [pod, node] of placed) take(free.get(node), pod)
   return free
 }

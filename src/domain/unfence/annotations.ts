@@ -2,7 +2,8 @@
 import type { NodeId } from '../../consensus/protocol/ids.ts'
 import type { CallOptions, KubeClient } from '../../lib/kubernetes/client.ts'
 import { isKubeError } from '../../lib/kubernetes/errors.ts'
-import { type NodeView, nodeView, paths } from '../../lib/kubernetes/resources.ts'
+import { type NodeView, nodeView, readNode } from '../../lib/kubernetes/node.ts'
+import { paths } from '../../lib/kubernetes/resources.ts'
 import type { Log } from '../../lib/observe/log.ts'
 import {
   CONFIRM_DEAD_ANNOTATION,
@@ -12,14 +13,14 @@ import {
   UNFENCED_CLUSTER_ANNOTATION,
   UNFENCED_EPOCH_ANNOTATION,
 } from '../failover/fence/names.ts'
-import { type FencedIn, fencedEpoch, isOurs, isUnfencedSince, withoutOurs } from '../failover/fence/taints.ts'
+import { fencedEpoch, type FencedIn, isOurs, isUnfencedSince, withoutOurs } from '../failover/fence/taints.ts'
 
 export const UNFENCE_ANSWER_ANNOTATION = 'roomfence.io/unfence-answer'
 const UNFENCED_ANNOTATION = 'roomfence.io/unfenced'
 
 /** Keeps an existing request, so that a repeated call is not a new request. Returns its reply, if there is one. */
 async function writeRequest(client: KubeClient, node: NodeId, value: string, signal: AbortSignal): Promise<string | undefined> {
-  const { annotations } = nodeView(await client.get(paths.node(node), { signal }))
+  const { annotations } = await readNode(client, node, { signal })
   if (annotations[UNFENCE_ANNOTATION] === value) return annotations[UNFENCE_ANSWER_ANNOTATION]
   await client.patchMerge(paths.node(node), annotated(UNFENCE_ANNOTATION, value), { signal })
   return undefined
@@ -51,7 +52,7 @@ export async function readUnfenceReplies(client: KubeClient, call: CallOptions):
 
 /** @param onNew called before a changed reply is written */
 export async function writeReply(client: KubeClient, node: NodeId, reply: string, onNew: (node: NodeView) => void): Promise<void> {
-  const view = nodeView(await client.get(paths.node(node)))
+  const view = await readNode(client, node)
   if (view.annotations[UNFENCE_ANSWER_ANNOTATION] === reply) return
   onNew(view)
   await client.patchMerge(paths.node(node), annotated(UNFENCE_ANSWER_ANNOTATION, reply))
@@ -63,7 +64,7 @@ const annotated = (annotation: string, text: string): object => ({ metadata: { a
 export async function releaseNode(client: KubeClient, name: NodeId, { epoch, clusterId }: FencedIn, note: string): Promise<void> {
   for (let attempt = 1; ; attempt++) {
     try {
-      const node = nodeView(await client.get(paths.node(name)))
+      const node = await readNode(client, name)
       // The node was fenced again, so the taints belong to the later fence.
       if ((fencedEpoch(node.taints) ?? -1) > epoch) return
       const has = (annotation: string): boolean => node.annotations[annotation] !== undefined

@@ -2,17 +2,15 @@
 import type { NodeId } from '../../consensus/protocol/ids.ts'
 import type { KubeClient } from '../../lib/kubernetes/client.ts'
 import { isKubeError } from '../../lib/kubernetes/errors.ts'
+import { nodeView } from '../../lib/kubernetes/node.ts'
+import { podView, type PodView } from '../../lib/kubernetes/pod.ts'
+import { leaseView, paths } from '../../lib/kubernetes/resources.ts'
 import {
-  leaseView,
-  nodeView,
-  paths,
   type PersistentVolumeView,
   persistentVolumeView,
-  podView,
-  type PodView,
   type VolumeAttachmentView,
   volumeAttachmentView,
-} from '../../lib/kubernetes/resources.ts'
+} from '../../lib/kubernetes/volumes.ts'
 import type { Clock } from '../../lib/time/clock.ts'
 import { readFence, readPastFences } from '../failover/fence/fence-object.ts'
 import { type Fence, pastFence } from '../failover/fence/fence.ts'

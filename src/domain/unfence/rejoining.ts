@@ -3,7 +3,8 @@ import type { NodeId } from '../../consensus/protocol/ids.ts'
 import { type NodeReturn, type ReturnPolicy, type ReturnWait, reviewReturns } from '../../consensus/protocol/rejoin.ts'
 import { isKubeError } from '../../lib/kubernetes/errors.ts'
 import { nodeSubject } from '../../lib/kubernetes/events.ts'
-import { nodeView, paths } from '../../lib/kubernetes/resources.ts'
+import { readNode } from '../../lib/kubernetes/node.ts'
+import { paths } from '../../lib/kubernetes/resources.ts'
 import { createPoll, type Poll } from '../../lib/time/poll.ts'
 import type { Env } from '../env.ts'
 import type { RecordedReturn } from '../failover/fence/fence.ts'
@@ -142,7 +143,7 @@ export class Rejoining {
       if (hasFence || !isKubeError(error, 'not-found')) throw error
     })
     for (const { node, waitingFor: what, command } of changed) {
-      const { uid } = nodeView(await client.get(paths.node(node), { signal }))
+      const { uid } = await readNode(client, node, { signal })
       const note = `fenced (${fence}); its return waits for ${what}; now: ${command}`
       events.write({ subject: nodeSubject(node, uid), type: 'Normal', reason: 'ReturnWaits', action: 'Unfence', note })
     }

@@ -4,14 +4,14 @@ import type { YesOrNo } from '../../consensus/protocol/reasons.ts'
 import type { CallOptions, KubeClient } from '../../lib/kubernetes/client.ts'
 import { isKubeError, isTransient, KubeError } from '../../lib/kubernetes/errors.ts'
 import { type EventRecorder, nodeSubject } from '../../lib/kubernetes/events.ts'
-import { textAt } from '../../lib/kubernetes/reading.ts'
 import {
-  paths,
   type VirtualMachineInstanceView,
   virtualMachineInstanceView,
   type VirtualMachineView,
   virtualMachineView,
-} from '../../lib/kubernetes/resources.ts'
+} from '../../lib/kubernetes/kubevirt.ts'
+import { textAt } from '../../lib/kubernetes/reading.ts'
+import { paths } from '../../lib/kubernetes/resources.ts'
 import type { Clock } from '../../lib/time/clock.ts'
 import { isStartUnderWay } from '../failover/executor/execute-step.ts'
 import { refusalReason } from '../failover/executor/rbac.ts'

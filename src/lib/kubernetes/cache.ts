@@ -5,7 +5,10 @@
  * directly, and says so. Pods are not here, because they are read only by node or page by page.
  */
 import type { KubeClient } from './client.ts'
-import { nodeView, paths, persistentVolumeView, virtualMachineInstanceView, virtualMachineView } from './resources.ts'
+import { virtualMachineInstanceView, virtualMachineView } from './kubevirt.ts'
+import { nodeView } from './node.ts'
+import { paths } from './resources.ts'
+import { persistentVolumeView } from './volumes.ts'
 import { type Collection, type CollectionOptions, startCollection } from './watch.ts'
 
 export type Listener<T> = Pick<CollectionOptions<T>, 'onChange' | 'onEnding'>

@@ -51,6 +51,13 @@ export class KubeError extends Error {
 export const isKubeError = (error: unknown, ...codes: readonly KubeErrorCode[]): error is KubeError =>
   error instanceof KubeError && (codes.length === 0 || codes.includes(error.code))
 
+/** A handler for `catch` that turns these errors into undefined. */
+export const ignoring =
+  (...codes: readonly [KubeErrorCode, ...KubeErrorCode[]]) =>
+  (error: unknown): undefined => {
+    if (!isKubeError(error, ...codes)) throw error
+  }
+
 /** Nothing was decided by the server: the same call may succeed later. */
 export const isTransient = (error: unknown): boolean => isKubeError(error, 'unavailable', 'timeout', 'too-many-requests', 'server-error')
 

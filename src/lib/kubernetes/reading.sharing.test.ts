@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
+import { podView } from './pod.ts'
 import { createSharing } from './reading.ts'
-import { podView } from './resources.ts'
 
 /** As the API server sends it: nothing of one pod is part of another. */
 const pod = (name: string, labels: object): unknown =>

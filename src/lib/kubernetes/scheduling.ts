@@ -1,11 +1,9 @@
-/** The fields of nodes, pods and volumes that the scheduler's hard filters read. Pure. */
+/** The fields of pods and volumes that the scheduler's hard filters read. Pure. */
+import { requestedAmount, type Toleration, tolerationsOf } from './pod.ts'
 import { at, listAt, mapAt, numberAt, textAt } from './reading.ts'
-import { type NodeView, quantity, requestedAmount, type Toleration } from './resources.ts'
+import { type Amounts, wholeAmount } from './resources.ts'
 
 export type Labels = { readonly [key: string]: string }
-
-/** By resource name, as whole numbers: `cpu` in thousandths of a core. Every pod requests one of `pods`. */
-export type Amounts = { readonly [resource: string]: number }
 
 export interface Requirement {
   readonly key: string
@@ -56,24 +54,8 @@ export interface Constraints extends NodeRules {
   readonly unsupported: 'schedulerName' | 'resourceClaims' | 'namespaceSelector' | undefined
 }
 
-export interface SchedulableNode extends Pick<NodeView, 'name' | 'labels' | 'taints' | 'isReady'> {
-  readonly amounts: Amounts
-}
-
 const REQUIRED = 'requiredDuringSchedulingIgnoredDuringExecution'
 const NAMESPACE_NAME = 'kubernetes.io/metadata.name'
-const CORDON = { key: 'node.kubernetes.io/unschedulable', effect: 'NoSchedule' }
-
-const whole = (resource: string, amount: number): number => Math.ceil(resource === 'cpu' ? Math.round(1e6 * amount) / 1_000 : amount)
-
-export function schedulableNode(object: unknown, { name, labels, taints, isReady, isCordoned }: NodeView): SchedulableNode {
-  const allocatable = Object.entries(mapAt(object, 'status', 'allocatable')).map(
-    ([key, text]) => [key, whole(key, quantity(text))] as const,
-  )
-  // A node that does not say how many pods it takes sets no limit.
-  const amounts = { pods: Number.MAX_SAFE_INTEGER, ...Object.fromEntries(allocatable) }
-  return { name, labels, isReady, taints: isCordoned ? [...taints, CORDON] : taints, amounts }
-}
 
 const termsOf = (selector: unknown): NodeTerms | undefined =>
   selector === undefined || selector === null ? undefined : (listAt(selector, 'nodeSelectorTerms') as NodeTerms)
@@ -139,14 +121,14 @@ export function constraintsOf(pod: unknown): Constraints {
   const containers = listAt(pod, 'spec', 'containers')
   const resources = [...containers, ...initContainers, at(pod, 'spec')].flatMap((one) => Object.keys(mapAt(one, 'resources', 'requests')))
   const names = [...new Set([...resources, ...Object.keys(mapAt(pod, 'spec', 'overhead'))])].sort()
-  const requests = names.map((name) => [name, whole(name, requestedAmount(pod, name))] as const).filter(([, amount]) => amount > 0)
+  const requests = names.map((name) => [name, wholeAmount(name, requestedAmount(pod, name))] as const).filter(([, amount]) => amount > 0)
   const affinity = listAt(pod, 'spec', 'affinity', 'podAffinity', REQUIRED)
   const antiAffinity = listAt(pod, 'spec', 'affinity', 'podAntiAffinity', REQUIRED)
   const running = [...containers, ...initContainers.filter((one) => textAt(one, 'restartPolicy') === 'Always')]
   return {
     ...nodeRulesOf(pod),
     requests: { ...Object.fromEntries(requests), pods: 1 },
-    tolerations: listAt(pod, 'spec', 'tolerations') as readonly Toleration[],
+    tolerations: tolerationsOf(at(pod, 'spec')),
     affinity: affinity.map((term) => podTerm(term, pod)),
     antiAffinity: antiAffinity.map((term) => podTerm(term, pod)),
     spread: listAt(pod, 'spec', 'topologySpreadConstraints')

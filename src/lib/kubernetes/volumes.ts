@@ -1,5 +1,62 @@
-/** What PersistentVolumes and Nodes report about volumes. Pure. */
-import type { PersistentVolumeView } from './resources.ts'
+/** The views of a PersistentVolume and a VolumeAttachment. Pure. */
+import { at, listAt, mapAt, textAt, texts } from './reading.ts'
+import { isTerminating, named } from './resources.ts'
+
+/** Volume sources that are storage shared over the network. */
+export const NETWORK_SOURCES = [
+  'nfs',
+  'iscsi',
+  'rbd',
+  'cephfs',
+  'fc',
+  'glusterfs',
+  'azureDisk',
+  'azureFile',
+  'awsElasticBlockStore',
+  'gcePersistentDisk',
+  'cinder',
+  'portworxVolume',
+  'quobyte',
+  'scaleIO',
+  'storageos',
+  'vsphereVolume',
+  'flexVolume',
+  'flocker',
+] as const
+
+export type PersistentVolumeView = Readonly<ReturnType<typeof persistentVolumeView>>
+
+export function persistentVolumeView(object: unknown) {
+  const claim = textAt(object, 'status', 'phase') === 'Bound' ? textAt(object, 'spec', 'claimRef', 'name') : ''
+  const otherSource = [...NETWORK_SOURCES, 'local', 'hostPath'].find((kind) => at(object, 'spec', kind) !== undefined)
+  return {
+    ...named(object),
+    /** Undefined for a `Released` volume, whose old claim name may now belong to another volume. */
+    claim: claim === '' ? undefined : { namespace: textAt(object, 'spec', 'claimRef', 'namespace'), name: claim },
+    accessModes: texts(listAt(object, 'spec', 'accessModes')),
+    /** CSI driver, or the kind of another source (`nfs`, `local`). */
+    driver: textAt(object, 'spec', 'csi', 'driver') || (otherSource ?? 'unknown'),
+    /** Empty for other sources than CSI. */
+    handle: textAt(object, 'spec', 'csi', 'volumeHandle'),
+    /** Only the keys. */
+    attributes: Object.keys(volumeAttributes(object)),
+    /** On one node's own disk: no other node can ever write it. */
+    isNodeLocal: at(object, 'spec', 'local') !== undefined || at(object, 'spec', 'hostPath') !== undefined,
+  }
+}
+
+export const volumeAttributes = (object: unknown) => mapAt(object, 'spec', 'csi', 'volumeAttributes')
+
+export type VolumeAttachmentView = Readonly<ReturnType<typeof volumeAttachmentView>>
+
+export const volumeAttachmentView = (object: unknown) => ({
+  ...named(object),
+  attacher: textAt(object, 'spec', 'attacher'),
+  nodeName: textAt(object, 'spec', 'nodeName'),
+  persistentVolume: textAt(object, 'spec', 'source', 'persistentVolumeName'),
+  isTerminating: isTerminating(object),
+  finalizers: texts(listAt(object, 'metadata', 'finalizers')),
+})
 
 // What a PersistentVolume of linstor-csi says about its DRBD resource, and about the way its pods write to it. Pure.
 

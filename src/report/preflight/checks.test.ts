@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { conditionsOf, csiController, defaultPiraeus, workload } from '../../../test/support/piraeus.ts'
 import { clusterWith, launcher, named, node, pod, ROOM, running } from '../../../test/support/preflight.ts'
-import { persistentVolumeView, volumeAttachmentView } from '../../lib/kubernetes/resources.ts'
+import { persistentVolumeView, volumeAttachmentView } from '../../lib/kubernetes/volumes.ts'
 import { runChecks } from '../check.ts'
 import { problem, type RoomProblem } from '../room-loss/problems.ts'
 import { preflightChecks } from './checks.ts'

@@ -1,7 +1,6 @@
 /** The checks of `roomfence check --pre`, which use the API server only. Pure. */
 import { firstNames } from '../../consensus/protocol/reasons.ts'
-import { textAt } from '../../lib/kubernetes/reading.ts'
-import type { NodeView } from '../../lib/kubernetes/resources.ts'
+import type { NodeView } from '../../lib/kubernetes/node.ts'
 import { formatAdvice } from '../../lib/problem.ts'
 import { type Check, fail, type Findings, warn } from '../check.ts'
 import { assessRoomLoss } from '../room-loss/assess.ts'
@@ -53,13 +52,8 @@ export const nodeChecks: readonly Check<Nodes>[] = [
 ]
 
 function unsupportedNodes({ nodes }: Nodes): Findings {
-  const namesWith = (field: string, isWrong: (value: string) => boolean): readonly string[] =>
-    nodes.flatMap(({ name, object }) => {
-      const value = textAt(object, 'status', 'nodeInfo', field)
-      return value !== '' && isWrong(value) ? name : []
-    })
-  const others = namesWith('architecture', (architecture) => architecture !== 'amd64')
-  const old = namesWith('kernelVersion', isOld)
+  const others = nodes.filter(({ system }) => !['', 'amd64'].includes(system.architecture)).map(({ name }) => name)
+  const old = nodes.filter(({ system }) => system.kernel !== '' && isOld(system.kernel)).map(({ name }) => name)
   return [
     others.length > 0 && fail(`${firstNames(others)}: not x86-64, and there is no image for it`, 'leave these nodes without VMs'),
     old.length > 0 && fail(`${firstNames(old)}: a kernel before ${OLDEST_KERNEL.join('.')}`, 'update the system of these nodes'),

@@ -1,7 +1,9 @@
 /** What `roomfence check --pre` knows of a cluster. Objects of other products stay as the API server returns them. */
 import type { Piraeus } from '../../domain/piraeus/objects.ts'
+import type { NodeView } from '../../lib/kubernetes/node.ts'
+import type { PodView } from '../../lib/kubernetes/pod.ts'
 import { listAt, textAt } from '../../lib/kubernetes/reading.ts'
-import type { NodeView, PersistentVolumeView, PodView, VolumeAttachmentView } from '../../lib/kubernetes/resources.ts'
+import type { PersistentVolumeView, VolumeAttachmentView } from '../../lib/kubernetes/volumes.ts'
 import type { RoomProblem } from '../room-loss/problems.ts'
 import type { Linstor } from './read-linstor.ts'
 
@@ -46,8 +48,6 @@ export interface Cluster extends Nodes, Readonly<Partial<Record<keyof typeof ADD
 }
 
 export const roomsOf = ({ rooms }: Pick<Nodes, 'rooms'>): readonly string[] => [...new Set(rooms.values())].sort()
-
-export const nameOf = (object: unknown): string => textAt(object, 'metadata', 'name')
 
 export const containersOf = ({ spec }: Pod): readonly unknown[] => listAt(spec, 'containers')
 

@@ -1,8 +1,9 @@
 /** The checks of `roomfence check --pre` for Longhorn, which has no fence of its own (docs/integrations/storage-hooks.md, "Longhorn"). Pure. */
 import { firstNames } from '../../consensus/protocol/reasons.ts'
 import { at, mapAt, textAt } from '../../lib/kubernetes/reading.ts'
+import { nameOf } from '../../lib/kubernetes/resources.ts'
 import { type Check, fail, type Findings, warn } from '../check.ts'
-import { type Cluster, nameOf } from './cluster.ts'
+import type { Cluster } from './cluster.ts'
 
 const MAX_FINDINGS = 5
 

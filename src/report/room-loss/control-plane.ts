@@ -34,10 +34,10 @@ function findInstances(key: Component, { nodes, pods }: SeenCluster, roomLabel: 
       (namespace === 'kube-system' && labels['tier'] === 'control-plane' && labels['component'] === component) ||
       (namespace === `openshift-${component}` && [component, namespace].includes(labels['app'] ?? '')),
   )
-  return nodes.flatMap(({ name, labels, isReady, osImage }) => {
+  return nodes.flatMap(({ name, labels, isReady, system }) => {
     const hasRole = (role: string): boolean => `node-role.kubernetes.io/${role}` in labels
     const isServer = ['control-plane', 'controlplane', 'master'].some(hasRole)
-    const isByRole = key === 'etcd' ? hasRole('etcd') || (isServer && osImage.startsWith('Talos')) : isServer
+    const isByRole = key === 'etcd' ? hasRole('etcd') || (isServer && system.osImage.startsWith('Talos')) : isServer
     return isByRole || own.some(({ nodeName }) => nodeName === name) ? { node: name, room: labels[roomLabel] ?? '', isDown: !isReady } : []
   })
 }

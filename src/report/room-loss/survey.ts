@@ -1,12 +1,14 @@
 /** What the cluster itself has against the loss of a room. It needs no agent, so `check --pre`, `drill` and the coordinator's count share it. */
 import { clusterId, type Epoch, nodeId, type NodeId } from '../../consensus/protocol/ids.ts'
 import type { Membership } from '../../consensus/protocol/membership.ts'
-import { type Forecast, type ForecastInput } from '../../domain/failover/capacity/forecast.ts'
+import type { Forecast, ForecastInput } from '../../domain/failover/capacity/forecast.ts'
 import { readCluster, type SeenCluster } from '../../domain/failover/capacity/read-cluster.ts'
 import { fenceId, fullName } from '../../domain/failover/fence/names.ts'
+import { toleratesFence } from '../../domain/failover/fence/taints.ts'
 import { type Capacity, capacityAfterLoss } from '../../domain/scheduling/capacity.ts'
 import type { CallOptions, KubeClient } from '../../lib/kubernetes/client.ts'
 import { isKubeError } from '../../lib/kubernetes/errors.ts'
+import { isLauncher } from '../../lib/kubernetes/pod.ts'
 import { readWebhooks, type Webhook } from '../../lib/kubernetes/webhooks.ts'
 import { type Findings, flatten } from '../check.ts'
 import { controlPlaneProblems, type ControlPlaneSettings } from './control-plane.ts'
@@ -42,7 +44,7 @@ export async function predictLoss(
   fenced: ReadonlySet<string>,
   whole: () => Promise<Prediction | undefined>,
 ): Promise<Prediction> {
-  const hasVms = pods.some(({ ownerKind, nodeName }) => ownerKind === 'VirtualMachineInstance' && lost.has(nodeName))
+  const hasVms = pods.some((pod) => isLauncher(pod) && lost.has(pod.nodeName))
   return (hasVms ? await whole() : undefined) ?? { capacity: capacityAfterLoss(nodes, pods, lost, fenced), vms: [], operator: undefined }
 }
 
@@ -82,18 +84,19 @@ export function webhookProblems(
 function preemptedVms({ pods }: SeenCluster, { preempted }: Capacity): Findings<RoomProblem> {
   const victims = new Set(preempted)
   const names = pods
-    .filter((pod) => pod.ownerKind === 'VirtualMachineInstance' && pod.priority >= 0 && victims.has(fullName(pod)))
-    .map(({ namespace, ownerName }) => `${namespace}/${ownerName}`)
+    .filter((pod) => isLauncher(pod) && pod.priority >= 0 && victims.has(fullName(pod)))
+    .map(({ namespace, owner }) => `${namespace}/${owner?.name}`)
   return names.length > 0 && problem('VmPreempted', names)
 }
 
 function tolerantControllers(lost: ReadonlySet<string>, { pods }: SeenCluster): Findings<RoomProblem> {
   const controllers = Map.groupBy(
-    pods.filter(({ ownerKind }) => ownerKind === 'ReplicaSet' || ownerKind === 'StatefulSet'),
-    ({ namespace, ownerName }) => `${namespace}/${ownerName}`,
+    pods.filter(({ owner }) => owner?.kind === 'ReplicaSet' || owner?.kind === 'StatefulSet'),
+    ({ namespace, owner }) => `${namespace}/${owner?.name}`,
   )
   return [...controllers].map(
     ([name, replicas]) =>
-      replicas.every(({ nodeName, isToleratingFence }) => isToleratingFence && lost.has(nodeName)) && problem('TolerantController', [name]),
+      replicas.every(({ nodeName, constraints }) => toleratesFence(constraints.tolerations) && lost.has(nodeName)) &&
+      problem('TolerantController', [name]),
   )
 }

@@ -1,9 +1,9 @@
 /** What `roomfence drill` says of a room with a running VM, on the embedded API server. */
 import { afterEach, beforeEach, expect, test } from 'vitest'
-import type { AgentFacts } from '../../../src/report/conditions/agent-facts.ts'
 import { drill, type DrillOptions } from '../../../src/app/agent/queries/drill.ts'
 import { drillExitCode, drillText } from '../../../src/app/cli/drill.ts'
-import { schedulableNode } from '../../../src/lib/kubernetes/scheduling.ts'
+import { nodeView } from '../../../src/lib/kubernetes/node.ts'
+import type { AgentFacts } from '../../../src/report/conditions/agent-facts.ts'
 import { createVm, DEMO_NAMESPACE } from '../../../src/testbed/stand-ins/cluster/fixtures.ts'
 import { eventually } from '../../support/cluster-testbed.ts'
 import { createFailoverBed, type FailoverBed, testConfig } from '../../support/failover-bed.ts'
@@ -91,7 +91,7 @@ test('fails if the scheduler would preempt a VM in the surviving room', async ()
   createVm(bed.store, { name: 'victim', runStrategy: 'Always', replicaNodes: ['a2'] })
   const victim = (): Instance => bed.store.get('virtualmachineinstances', DEMO_NAMESPACE, 'victim') as Instance
   await eventually('the other VM runs', () => victim()?.status?.phase === 'Running')
-  const { memory } = schedulableNode(bed.store.get('nodes', undefined, 'a2'), { taints: [] } as never).amounts
+  const { memory } = nodeView(bed.store.get('nodes', undefined, 'a2')).amounts
   bed.store.create('priorityclasses', { metadata: { name: 'urgent' }, value: 1_000 })
   const containers = [{ name: 'main', image: 'registry.example/app:1', resources: { requests: { memory: `${memory}` } } }]
   const spec = {

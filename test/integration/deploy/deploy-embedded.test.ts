@@ -1,12 +1,12 @@
 /** deploy/ on the embedded API server: accepted, and its rights are enough for what the agent and init ask for, and for no more. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { initialise } from '../../../src/app/agent/genesis/init.ts'
-import { AGENT_ANNOTATION } from '../../../src/lib/kubernetes/resources.ts'
 import { publishIdentity, readGenesis, readRollCall, readRoom } from '../../../src/app/agent/state/membership-source.ts'
-import { type ApiServer, startApiServer } from '../../../src/testbed/stand-ins/apiserver/server.ts'
+import { incarnation, nodeId } from '../../../src/consensus/protocol/ids.ts'
 import { createKubeClient, type KubeClient } from '../../../src/lib/kubernetes/client.ts'
 import type { Credentials } from '../../../src/lib/kubernetes/credentials.ts'
-import { incarnation, nodeId } from '../../../src/consensus/protocol/ids.ts'
+import { AGENT_ANNOTATION } from '../../../src/lib/kubernetes/node.ts'
+import { type ApiServer, startApiServer } from '../../../src/testbed/stand-ins/apiserver/server.ts'
 import { deployContract } from './deploy-contract.ts'
 import { allManifests, applyManifests } from './manifests.ts'
 

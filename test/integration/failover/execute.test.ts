@@ -1,13 +1,13 @@
 /** The executor's own promises, step by step, on the embedded API server. */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
-import { Executor, type ExecutorOptions } from '../../../src/domain/failover/executor/execute.ts'
 import type { StepOutcome } from '../../../src/domain/failover/executor/execute-step.ts'
-import { exampleRecord } from '../../support/failover-examples.ts'
-import type { Step } from '../../../src/domain/failover/plan/steps.ts'
+import { Executor, type ExecutorOptions } from '../../../src/domain/failover/executor/execute.ts'
 import { fencedTaint } from '../../../src/domain/failover/fence/taints.ts'
-import { podView } from '../../../src/lib/kubernetes/resources.ts'
-import { until } from '../../support/timing.ts'
+import type { Step } from '../../../src/domain/failover/plan/steps.ts'
+import { podView } from '../../../src/lib/kubernetes/pod.ts'
 import { createFailoverBed, type FailoverBed, roomB, testClock, testConfig } from '../../support/failover-bed.ts'
+import { exampleRecord } from '../../support/failover-examples.ts'
+import { until } from '../../support/timing.ts'
 
 let bed: FailoverBed
 let outcomes: StepOutcome[]

@@ -2,16 +2,15 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
-import { defaultFailoverConfig, exampleRecord } from '../../support/failover-examples.ts'
 import { advanceVm } from '../../../src/domain/failover/plan/vm.ts'
 import {
-  type PodView,
-  podView,
   virtualMachineInstanceView,
   type VirtualMachineInstanceView,
   virtualMachineView,
   type VirtualMachineView,
-} from '../../../src/lib/kubernetes/resources.ts'
+} from '../../../src/lib/kubernetes/kubevirt.ts'
+import { type PodView, podView } from '../../../src/lib/kubernetes/pod.ts'
+import { defaultFailoverConfig, exampleRecord } from '../../support/failover-examples.ts'
 import { recordingsOf } from '../../support/recordings.ts'
 
 const recordings = recordingsOf('kubevirt/fixtures')

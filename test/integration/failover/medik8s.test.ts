@@ -1,9 +1,10 @@
 /** Medik8s beside the failover: on the embedded cluster, with Nodes as its real managers left them. */
 import { describe, expect } from 'vitest'
 import { EXCLUDE_LABEL } from '../../../src/domain/failover/fence/names.ts'
-import { takeAwayLeftovers } from '../../../src/domain/unfence/leftovers.ts'
 import { planFailover } from '../../../src/domain/failover/plan/plan.ts'
-import { nodeView, paths, type Taint } from '../../../src/lib/kubernetes/resources.ts'
+import { takeAwayLeftovers } from '../../../src/domain/unfence/leftovers.ts'
+import { nodeView, type Taint } from '../../../src/lib/kubernetes/node.ts'
+import { paths } from '../../../src/lib/kubernetes/resources.ts'
 import { roomB, testClock } from '../../support/failover-bed.ts'
 import { exampleInput, exampleLauncher, exampleRecord } from '../../support/failover-examples.ts'
 import { changesOf } from '../../support/medik8s-recordings.ts'

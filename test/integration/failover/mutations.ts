@@ -211,12 +211,14 @@ export const mutations: readonly Mutation[] = [
     'order-replacement-left-alone': ['createKubeClient', 'preconditions: { uid },', ''],
     'control-plane-stale-reads': ['createKubeClient', 'preconditions: { uid },', ''],
   }),
-  ...inFile('src/lib/kubernetes/resources.ts', {
+  ...inFile('src/lib/kubernetes/volumes.ts', {
     'claim-made-again': [
       'persistentVolumeView',
       "textAt(object, 'status', 'phase') === 'Bound'",
       "textAt(object, 'status', 'phase') !== ''",
     ],
+  }),
+  ...inFile('src/lib/kubernetes/kubevirt.ts', {
     'kubevirt-migration-source-lost': [
       'virtualMachineInstanceView',
       "nodeName: textAt(object, 'status', 'nodeName')",

@@ -5,7 +5,8 @@ import { join } from 'node:path'
 import { afterAll, expect, test } from 'vitest'
 import { workloadFinder } from '../../../src/domain/containment/workloads.ts'
 import { classifyPods } from '../../../src/domain/failover/plan/classify.ts'
-import { persistentVolumeView, podView } from '../../../src/lib/kubernetes/resources.ts'
+import { podView } from '../../../src/lib/kubernetes/pod.ts'
+import { persistentVolumeView } from '../../../src/lib/kubernetes/volumes.ts'
 import { defaultFailoverConfig } from '../../support/failover-examples.ts'
 
 const { localDrivers } = defaultFailoverConfig

@@ -1,7 +1,7 @@
 /** Un-fencing on the embedded cluster. */
 import { describe, expect } from 'vitest'
 import { isOurs } from '../../../src/domain/failover/fence/taints.ts'
-import { nodeView } from '../../../src/lib/kubernetes/resources.ts'
+import { nodeView } from '../../../src/lib/kubernetes/node.ts'
 import { roomB } from '../../support/failover-bed.ts'
 import { SURVIVING_ROOM } from './harness/backend.ts'
 import { type Cluster, test } from './harness/cluster.ts'

@@ -6,13 +6,14 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import { ClusterCache } from '../../../src/lib/kubernetes/cache.ts'
-import { type ApiServer, startApiServer } from '../../../src/testbed/stand-ins/apiserver/server.ts'
-import { eventually } from '../../support/cluster-testbed.ts'
 import { createKubeClient, guardedWrites, type KubeClient } from '../../../src/lib/kubernetes/client.ts'
 import { CredentialsError, kubeconfigCredentials, serviceAccountCredentials } from '../../../src/lib/kubernetes/credentials.ts'
 import { KubeError } from '../../../src/lib/kubernetes/errors.ts'
-import { nodeView, paths, quantity } from '../../../src/lib/kubernetes/resources.ts'
+import { nodeView } from '../../../src/lib/kubernetes/node.ts'
+import { paths, quantity } from '../../../src/lib/kubernetes/resources.ts'
 import { type Collection, startCollection, type WatchEnding } from '../../../src/lib/kubernetes/watch.ts'
+import { type ApiServer, startApiServer } from '../../../src/testbed/stand-ins/apiserver/server.ts'
+import { eventually } from '../../support/cluster-testbed.ts'
 
 let folder: string
 let server: ApiServer

@@ -7,7 +7,7 @@ import { evictingTaints, fencedEpoch, isFenceLost, taintText } from '../../../do
 import { writeReply } from '../../../domain/unfence/annotations.ts'
 import type { Unfencing } from '../../../domain/unfence/unfencing.ts'
 import type { Subscription } from '../../../lib/kubernetes/cache.ts'
-import type { NodeView } from '../../../lib/kubernetes/resources.ts'
+import type { NodeView } from '../../../lib/kubernetes/node.ts'
 import { createPoll, type Poll } from '../../../lib/time/poll.ts'
 import { type NodeUnfence, together, unfenceOnNode } from '../requests/annotations.ts'
 import { NAME_RULE } from '../requests/request.ts'

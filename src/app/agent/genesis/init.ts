@@ -9,10 +9,10 @@ import { parseMembership } from '../../../consensus/wire/membership-schema.ts'
 import type { WitnessClient } from '../../../consensus/witness/register.ts'
 import type { KubeClient } from '../../../lib/kubernetes/client.ts'
 import { isKubeError } from '../../../lib/kubernetes/errors.ts'
+import { AGENT_ANNOTATION, listNodes } from '../../../lib/kubernetes/node.ts'
 import { textAt } from '../../../lib/kubernetes/reading.ts'
-import { AGENT_ANNOTATION, nodeView, paths } from '../../../lib/kubernetes/resources.ts'
-import { nowMs, sleep } from '../../../lib/time/clock.ts'
 import { formatAdvice } from '../../../lib/problem.ts'
+import { nowMs, sleep } from '../../../lib/time/clock.ts'
 import { runChecks } from '../../../report/check.ts'
 import { nodeChecks } from '../../../report/preflight/checks.ts'
 import { readNodes } from '../../../report/preflight/read-cluster.ts'
@@ -183,7 +183,7 @@ function readable(made: Membership): Membership {
 }
 
 async function readyNodes({ client, roomLabel, nodes: only }: InitOptions): Promise<readonly ReadyNode[]> {
-  const { items } = await client.list(paths.nodes, { project: nodeView })
+  const items = await listNodes(client)
   const wanted = items.filter(({ name, labels }) => (only ? only.includes(name) : labels[roomLabel] !== undefined))
   const problems: string[] = []
   for (const name of only ?? []) if (!wanted.some((node) => node.name === name)) problems.push(`${name}: there is no such node`)
@@ -289,7 +289,7 @@ export interface RunningCluster {
 
 /** @returns the cluster that most agents belong to; undefined if no running agent has a membership. */
 async function findRunningCluster(client: KubeClient, first: Membership | undefined): Promise<RunningCluster | undefined> {
-  const { items } = await client.list(paths.nodes, { project: nodeView })
+  const items = await listNodes(client)
   const agents = agentsOn(items).filter(({ exitedIn = '' }) => exitedIn === '')
   // Earlier versions report neither field, and adopt any genesis.
   const clusterOf = ({ node, incarnation, cluster, exitedIn }: NodeAgent): string | undefined =>

@@ -5,7 +5,7 @@ import { epoch } from '../../../consensus/protocol/ids.ts'
 import type { Input, State } from '../../../consensus/protocol/state.ts'
 import { fencedEpoch } from '../../../domain/failover/fence/taints.ts'
 import type { KubeClient } from '../../../lib/kubernetes/client.ts'
-import { nodeView, paths } from '../../../lib/kubernetes/resources.ts'
+import { listNodes } from '../../../lib/kubernetes/node.ts'
 import type { Log } from '../../../lib/observe/log.ts'
 import { type AgentIdentity, agentsOn, type NodeAgent, publishIdentity, readGenesis, readRollCall } from '../state/membership-source.ts'
 import { type AnsweringOptions, createAnswering } from './roll-call.ts'
@@ -68,7 +68,7 @@ async function findMembership(
     return undefined
   }
   if (!membership && !isRare) return undefined
-  const { items } = await client.list(paths.nodes, { project: nodeView })
+  const items = await listNodes(client)
   if (membership && items.some(({ name, taints }) => name === self.node && fencedEpoch(taints) !== undefined))
     feed({ kind: 'genesis', membership })
   return agentsOn(items).filter(({ node, cluster }) => node !== self.node && (membership ?? cluster) !== undefined)

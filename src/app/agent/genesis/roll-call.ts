@@ -5,7 +5,7 @@ import type { Message } from '../../../consensus/protocol/messages.ts'
 import type { Self, State } from '../../../consensus/protocol/state.ts'
 import type { KubeClient } from '../../../lib/kubernetes/client.ts'
 import { isKubeError } from '../../../lib/kubernetes/errors.ts'
-import { AGENT_ANNOTATION, nodeView, paths } from '../../../lib/kubernetes/resources.ts'
+import { AGENT_ANNOTATION, listNodes } from '../../../lib/kubernetes/node.ts'
 import { realClock, sleep } from '../../../lib/time/clock.ts'
 import {
   type CalledAgent,
@@ -44,7 +44,7 @@ export async function callRoll(
 }
 
 async function readHearings(client: KubeClient, { id, agents }: RollCall): Promise<readonly Hearing[]> {
-  const { items } = await client.list(paths.nodes, { project: nodeView })
+  const items = await listNodes(client)
   const identities = new Map(items.map(({ name, annotations }) => [name, annotations[AGENT_ANNOTATION]]))
   return agents.map(({ node }) => hearingOf(node, identities.get(node), id))
 }

@@ -5,8 +5,9 @@ import type { WitnessClient } from '../../../consensus/witness/register.ts'
 import { readFences } from '../../../domain/failover/fence/fence-object.ts'
 import type { CallOptions, KubeClient } from '../../../lib/kubernetes/client.ts'
 import { isKubeError } from '../../../lib/kubernetes/errors.ts'
+import { listNodes, nodeView } from '../../../lib/kubernetes/node.ts'
 import { numberAt, textAt } from '../../../lib/kubernetes/reading.ts'
-import { nodeView, paths } from '../../../lib/kubernetes/resources.ts'
+import { paths } from '../../../lib/kubernetes/resources.ts'
 import type { Advice } from '../../../lib/problem.ts'
 import { agentsOn, GENESIS_NAME, readGenesis } from '../state/membership-source.ts'
 
@@ -67,7 +68,7 @@ export const bootGuardLeftover = (node: string, difference: string): Mismatch =>
 
 /** The boot guards that the agents reported when they started. */
 export async function readLeftoverBootGuards(client: KubeClient): Promise<readonly Mismatch[]> {
-  const { items } = await client.list(paths.nodes, { project: nodeView })
+  const items = await listNodes(client)
   return agentsOn(items).flatMap(({ node, leftoverBootGuard }) =>
     leftoverBootGuard === undefined ? [] : [bootGuardLeftover(node, leftoverBootGuard)],
   )

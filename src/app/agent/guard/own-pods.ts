@@ -5,26 +5,25 @@ import type { NodeId } from '../../../consensus/protocol/ids.ts'
 import type { OpenVolume } from '../../../domain/containment/open-volumes.ts'
 import type { Env } from '../../../domain/env.ts'
 import { taintNode } from '../../../domain/failover/executor/execute-step.ts'
-import { FENCED_TAINT_KEY, OPT_OUT_ANNOTATION } from '../../../domain/failover/fence/names.ts'
+import { FENCED_TAINT_KEY, isOptedOut } from '../../../domain/failover/fence/names.ts'
 import { fencedTaint } from '../../../domain/failover/fence/taints.ts'
 import { priorityOf, skipReason } from '../../../domain/failover/plan/classify.ts'
 import { GRACEFUL_SECONDS } from '../../../domain/failover/plan/held-mounts.ts'
 import type { KubeClient } from '../../../lib/kubernetes/client.ts'
-import { mayServeStorage, nodeView, paths, type PodView, podView } from '../../../lib/kubernetes/resources.ts'
-
-const isOptedOut = ({ annotations }: PodView): boolean => (annotations[OPT_OUT_ANNOTATION] ?? 'false') !== 'false'
+import { readNode } from '../../../lib/kubernetes/node.ts'
+import { listPodsOn, mayServeStorage, mustRunOnce, type PodView } from '../../../lib/kubernetes/pod.ts'
+import { paths } from '../../../lib/kubernetes/resources.ts'
 
 /** By uid. KubeVirt copies the annotations of a VM's template to its pod. */
 export async function podPriorities(client: KubeClient, node: string, signal: AbortSignal): Promise<ReadonlyMap<string, number>> {
-  const { items } = await client.list(paths.pods, { project: podView, fieldSelector: `spec.nodeName=${node}`, signal })
-  return new Map(items.map((pod) => [pod.uid, priorityOf(pod, undefined, undefined)]))
+  return new Map((await listPodsOn(client, node, { signal })).map((pod) => [pod.uid, priorityOf(pod, undefined, undefined)]))
 }
 
 /** Undefined until the node has the fenced taint: before that, the scheduler may add pods at any time. */
 async function podsOfTainted(client: KubeClient, node: string, signal: AbortSignal): Promise<readonly PodView[] | undefined> {
-  const { taints } = nodeView(await client.get(paths.node(node), { signal }))
+  const { taints } = await readNode(client, node, { signal })
   if (!taints.some(({ key }) => key === FENCED_TAINT_KEY)) return undefined
-  return (await client.list(paths.pods, { project: podView, fieldSelector: `spec.nodeName=${node}`, signal })).items
+  return listPodsOn(client, node, { signal })
 }
 
 /**
@@ -49,9 +48,7 @@ export async function deleteHolders(client: KubeClient, node: string, open: read
 /** Whether the node is tainted and has no workload left that a failover would start elsewhere. */
 export async function isEmptied(client: KubeClient, node: string, signal: AbortSignal): Promise<boolean> {
   const isWorkload = (pod: PodView): boolean =>
-    pod.volumes.some(({ isReadOnly }) => !isReadOnly) ||
-    mayServeStorage(pod) ||
-    ['VirtualMachineInstance', 'StatefulSet'].includes(pod.owner?.kind ?? '')
+    pod.volumes.some(({ isReadOnly }) => !isReadOnly) || mayServeStorage(pod) || mustRunOnce(pod)
   const mayMove = (pod: PodView): boolean => !['Succeeded', 'Failed'].includes(pod.phase) && skipReason(pod, isOptedOut(pod)) === undefined
   return (await podsOfTainted(client, node, signal))?.filter(mayMove).some(isWorkload) === false
 }
@@ -77,15 +74,8 @@ export async function podsNotBound(
   for (const value of [randomUUID(), null])
     await client.patchMerge(paths.node(node), { metadata: { annotations: { [BARRIER_ANNOTATION]: value } } }, { signal })
   if (alive.length === 0) return []
-  const { items } = await client.list(paths.pods, {
-    project: (object) => {
-      const { uid, annotations } = podView(object)
-      return [uid, annotations[STATIC_POD_ANNOTATION] ?? uid]
-    },
-    fieldSelector: `spec.nodeName=${node}`,
-    signal,
-  })
-  const bound = new Set(items.flat())
+  const pods = await listPodsOn(client, node, { signal })
+  const bound = new Set(pods.flatMap(({ uid, annotations }) => [uid, annotations[STATIC_POD_ANNOTATION] ?? uid]))
   return alive.filter((uid) => !bound.has(uid))
 }
 

@@ -7,7 +7,8 @@ import { join } from 'node:path'
 import type { Configuration } from '../../../domain/config/schema.ts'
 import { isLauncher, readServing, writeServing } from '../../../domain/containment/workloads.ts'
 import type { KubeClient } from '../../../lib/kubernetes/client.ts'
-import { mayServeStorage, paths, podView } from '../../../lib/kubernetes/resources.ts'
+import { mayServeStorage, podView } from '../../../lib/kubernetes/pod.ts'
+import { paths } from '../../../lib/kubernetes/resources.ts'
 import type { Log } from '../../../lib/observe/log.ts'
 
 export interface ServingPods {

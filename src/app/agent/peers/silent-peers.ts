@@ -6,7 +6,8 @@ import { hasPermit } from '../../../consensus/protocol/running.ts'
 import type { Input, State } from '../../../consensus/protocol/state.ts'
 import { NODE_LEASE_NAMESPACE } from '../../../domain/failover/plan/leases.ts'
 import type { KubeClient } from '../../../lib/kubernetes/client.ts'
-import { AGENT_ANNOTATION, leaseView, nodeView, paths } from '../../../lib/kubernetes/resources.ts'
+import { AGENT_ANNOTATION, listNodes, nodeView } from '../../../lib/kubernetes/node.ts'
+import { leaseView, paths } from '../../../lib/kubernetes/resources.ts'
 import type { Log } from '../../../lib/observe/log.ts'
 import { createPoll } from '../../../lib/time/poll.ts'
 import { agentsOn, parseIdentity } from '../state/membership-source.ts'
@@ -76,7 +77,7 @@ const LOOK_EVERY_MS = 10_000
 export function createFindMoved({ client, nowMs, state, isCoordinator, introduce, log }: FindMovedOptions): () => void {
   const isMissed = (node: string): boolean => !isHeard(state(), nodeId(node), nowMs())
   const look = async (): Promise<void> => {
-    const { items } = await client.list(paths.nodes, { project: nodeView })
+    const items = await listNodes(client)
     const missed = items.filter(({ name }) => isMissed(name))
     introduce(
       missed.flatMap(({ name, annotations }) => {

@@ -3,9 +3,10 @@ import { fencedNodes, type Membership } from '../../../consensus/protocol/member
 import type { Env } from '../../../domain/env.ts'
 import { protectionOf } from '../../../domain/failover/outcome/protection.ts'
 import type { Capacity } from '../../../domain/scheduling/capacity.ts'
+import { mustRunOnce } from '../../../lib/kubernetes/pod.ts'
 import { createPoll, type Poll } from '../../../lib/time/poll.ts'
 import type { ClusterCount } from '../../../report/conditions/agent-facts.ts'
-import { clusterProblems, predictLoss, type Prediction, type Survey } from '../../../report/room-loss/survey.ts'
+import { clusterProblems, type Prediction, predictLoss, type Survey } from '../../../report/room-loss/survey.ts'
 import { surveyOf } from './drill.ts'
 
 interface CountSources {
@@ -80,7 +81,7 @@ export class CapacityCount {
     if (!this.#sources.isMine() || membership.epoch !== this.#epoch) return
     this.#forget()
     const members = new Set<string>(membership.members.map(({ node }) => node))
-    const unguarded = new Set(survey.pods.flatMap(({ isAlone, nodeName }) => (isAlone && !members.has(nodeName) ? nodeName : [])))
+    const unguarded = new Set(survey.pods.filter(mustRunOnce).flatMap(({ nodeName }) => (members.has(nodeName) ? [] : nodeName)))
     this.result = {
       epoch: membership.epoch,
       protection: protectionOf(new Map(predictions.map(({ room, vms }) => [room, vms])), isoTime()),

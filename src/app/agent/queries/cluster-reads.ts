@@ -115,6 +115,6 @@ export async function placedVms(client: KubeClient, state: State, signal: AbortS
   const instances = await readInstances(client, { signal, timeoutMs: PLACED_TIMEOUT_MS })
   const inService = state.durable.membership?.members.filter(({ standing }) => standing !== 'fenced') ?? []
   return inService.flatMap(({ node, room }) =>
-    instances.filter((one) => one.node === node || one.nextNode === node).map((one) => ({ vm: fullName(one), node, room })),
+    instances.filter((one) => one.nodeName === node || one.nextNode === node).map((one) => ({ vm: fullName(one), node, room })),
   )
 }

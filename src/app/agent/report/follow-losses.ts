@@ -24,7 +24,7 @@ import {
 } from '../../../domain/failover/outcome/losses.ts'
 import { followSurvivors, recordedOutcome, vmOutcomes } from '../../../domain/failover/outcome/vm-outcome.ts'
 import type { Subscription } from '../../../lib/kubernetes/cache.ts'
-import type { VirtualMachineView } from '../../../lib/kubernetes/resources.ts'
+import type { VirtualMachineView } from '../../../lib/kubernetes/kubevirt.ts'
 import { createPoll } from '../../../lib/time/poll.ts'
 import type { Failovers } from '../fences/failovers.ts'
 import type { VmWatch } from './vm-watch.ts'

@@ -8,8 +8,9 @@ import { fullName } from '../../../domain/failover/fence/names.ts'
 import type { VmInventory } from '../../../domain/failover/outcome/vm-outcome.ts'
 import { kindOf } from '../../../domain/failover/plan/record.ts'
 import type { Subscription } from '../../../lib/kubernetes/cache.ts'
-import { paths, persistentVolumeView, type VirtualMachineInstanceView } from '../../../lib/kubernetes/resources.ts'
-import { resourceOfHandle } from '../../../lib/kubernetes/volumes.ts'
+import type { VirtualMachineInstanceView } from '../../../lib/kubernetes/kubevirt.ts'
+import { paths } from '../../../lib/kubernetes/resources.ts'
+import { persistentVolumeView, resourceOfHandle } from '../../../lib/kubernetes/volumes.ts'
 import { createPoll } from '../../../lib/time/poll.ts'
 
 /** Long enough for a fence that waits for an operator or for an API server. */

@@ -9,7 +9,8 @@ import type { Durable, Input, State } from '../../../consensus/protocol/state.ts
 import { parseMembership, timesSchema } from '../../../consensus/wire/membership-schema.ts'
 import type { KubeClient } from '../../../lib/kubernetes/client.ts'
 import { isKubeError } from '../../../lib/kubernetes/errors.ts'
-import { AGENT_ANNOTATION, nodeView, type NodeView, paths } from '../../../lib/kubernetes/resources.ts'
+import { AGENT_ANNOTATION, nodeView, type NodeView, readNode } from '../../../lib/kubernetes/node.ts'
+import { paths } from '../../../lib/kubernetes/resources.ts'
 import type { Log } from '../../../lib/observe/log.ts'
 import { createPoll } from '../../../lib/time/poll.ts'
 
@@ -126,7 +127,7 @@ export async function readRoom(client: KubeClient, node: NodeId, roomLabel: stri
 }
 
 export async function publishIdentity(client: KubeClient, node: NodeId, identity: AgentIdentity): Promise<void> {
-  const view = nodeView(await client.get(paths.node(node)))
+  const view = await readNode(client, node)
   const text = JSON.stringify({ ...identity, permittedIn: identity.permittedIn ?? agentsOn([view])[0]?.permittedIn })
   if (view.annotations[AGENT_ANNOTATION] === text) return
   await client.patchMerge(paths.node(node), { metadata: { annotations: { [AGENT_ANNOTATION]: text } } })
@@ -134,7 +135,7 @@ export async function publishIdentity(client: KubeClient, node: NodeId, identity
 
 /** Withdraws the exit that an earlier agent announced. An inert agent does that, because it has paused the workloads and cannot send heartbeats. */
 export async function withdrawExit(client: KubeClient, node: NodeId): Promise<void> {
-  const identity = parseIdentity(nodeView(await client.get(paths.node(node))).annotations[AGENT_ANNOTATION])
+  const identity = parseIdentity((await readNode(client, node)).annotations[AGENT_ANNOTATION])
   if (typeof identity !== 'string') await publishIdentity(client, node, { ...identity, exitedIn: '' })
 }
 

@@ -1,6 +1,6 @@
 /** `roomfence evacuate`: live-migrates all VMs off some nodes (docs/operations.md, "Power down a room"). */
 import { fullName } from '../../../domain/failover/fence/names.ts'
-import { type Guest, readSite, type Site } from '../../../domain/migration/cluster.ts'
+import { type Guest, readSite, roomOfNode, roomsOfSite, type Site } from '../../../domain/migration/cluster.ts'
 import { preferredRoom } from '../../../domain/migration/home.ts'
 import { obstaclesOf } from '../../../domain/migration/obstacles.ts'
 import { isStuck, STUCK_TEXT } from '../../../domain/migration/progress.ts'
@@ -20,19 +20,19 @@ interface Plan {
   readonly obstacles: ReadonlyMap<string, string>
 }
 
-function namedNodes({ hosts, roomLabel }: Site, { room: rooms, node: nodes }: Evacuation): ReadonlySet<string> {
-  const known = [...new Set(hosts.map(({ room }) => room))].filter((room) => room !== '')
+function namedNodes(site: Site, { room: rooms, node: nodes }: Evacuation): ReadonlySet<string> {
+  const known = roomsOfSite(site)
   const noRoom = rooms.find((room) => !known.includes(room))
   if (noRoom !== undefined)
-    throw new Error(`no Node has the label ${roomLabel}=${noRoom}. Rooms: ${known.join(', ') || 'none; set --room-label'}`)
-  const noNode = nodes.find((node) => !hosts.some(({ name }) => name === node))
+    throw new Error(`no Node has the label ${site.roomLabel}=${noRoom}. Rooms: ${known.join(', ') || 'none; set --room-label'}`)
+  const noNode = nodes.find((node) => !site.nodes.some(({ name }) => name === node))
   if (noNode !== undefined) throw new Error(`there is no Node ${noNode}: see kubectl get nodes`)
-  return new Set(hosts.filter(({ name, room }) => rooms.includes(room) || nodes.includes(name)).map(({ name }) => name))
+  return new Set(site.nodes.map(({ name }) => name).filter((name) => rooms.includes(roomOfNode(site, name)) || nodes.includes(name)))
 }
 
 function planOf(site: Site, nodes: ReadonlySet<string>, isDue: (guest: Guest) => boolean = () => true): Plan {
-  const guests = site.guests.filter((guest) => isDue(guest) && (nodes.has(guest.node) || nodes.has(guest.nextNode)))
-  const targets = site.hosts.filter(({ name, cordon }) => !nodes.has(name) && cordon === 'none')
+  const guests = site.guests.filter((guest) => isDue(guest) && (nodes.has(guest.nodeName) || nodes.has(guest.nextNode)))
+  const targets = site.nodes.filter(({ name, cordon }) => !nodes.has(name) && cordon === 'none')
   // A VM that is on its way out already has its place.
   const unplaced = guests.filter((guest) => !isStuck(guest, Date.now()) && (guest.nextNode === '' || nodes.has(guest.nextNode)))
   return { site, guests, obstacles: obstaclesOf(site, unplaced, targets) }
@@ -42,7 +42,11 @@ function planLines({ guests, obstacles }: Plan, nodes: ReadonlySet<string>): rea
   const where = [...nodes].join(', ')
   if (guests.length === 0) return [`No VM runs on ${where}.`]
   const stuck = new Set(guests.filter((guest) => isStuck(guest, Date.now())))
-  const rows = guests.map((guest) => [fullName(guest), guest.node, stuck.has(guest) ? STUCK_TEXT : (obstacles.get(guest.uid) ?? 'migrate')])
+  const rows = guests.map((guest) => [
+    fullName(guest),
+    guest.nodeName,
+    stuck.has(guest) ? STUCK_TEXT : (obstacles.get(guest.uid) ?? 'migrate'),
+  ])
   const count = guests.length - stuck.size
   return [...inColumns([['VM', 'NODE', 'PLAN'], ...rows]), '', `${count - obstacles.size} of ${count} VMs can leave ${where}.`]
 }
@@ -50,7 +54,7 @@ function planLines({ guests, obstacles }: Plan, nodes: ReadonlySet<string>): rea
 /** The home of a VM that has none yet is the room that it leaves. */
 function homeNotes({ site, guests, obstacles }: Plan): readonly HomeNote[] {
   return guests.flatMap((guest) => {
-    const room = site.hosts.find(({ name }) => name === guest.node)?.room ?? ''
+    const room = roomOfNode(site, guest.nodeName)
     const hasHome = guest.notedHome !== '' || preferredRoom(guest, site) !== undefined
     return room === '' || hasHome || obstacles.has(guest.uid) || isStuck(guest, Date.now()) ? [] : [{ guest, room }]
   })
@@ -62,7 +66,7 @@ async function empty(run: MigrationRun, nodes: ReadonlySet<string>, migrations: 
   for (;;) {
     // A VM that was given up while it was starting gets another turn once it runs.
     const stuck = new Set(migrations.namesOf('stuck'))
-    const isDue = (guest: Guest): boolean => !tried.has(guest.uid) || (guest.isRunning && stuck.has(fullName(guest)))
+    const isDue = (guest: Guest): boolean => !tried.has(guest.uid) || (guest.phase === 'Running' && stuck.has(fullName(guest)))
     const plan = planOf(await readSite(run.client, run.roomLabel), nodes, isDue)
     const { guests, obstacles } = plan
     if (guests.length === 0) return
@@ -107,7 +111,7 @@ export async function evacuate(given: MigrationRun, evacuation: Evacuation): Pro
     return 1
   }
   const moving = plan.guests.filter(({ uid }) => !plan.obstacles.has(uid))
-  const uncordoned = site.hosts.filter(({ name, cordon }) => nodes.has(name) && cordon === 'none').map(({ name }) => name)
+  const uncordoned = site.nodes.filter(({ name, cordon }) => nodes.has(name) && cordon === 'none').map(({ name }) => name)
   await requireRights(run, { nodes: uncordoned, namespaces: moving.map(({ namespace }) => namespace) })
   if (evacuation.dryRun === true) {
     print('Nothing was changed (--dry-run).')

@@ -1,19 +1,15 @@
 /** Starts live migrations, follows them and keeps each VM's result, for `evacuate` and `rebalance --apply`. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fullName } from '../../../domain/failover/fence/names.ts'
-import { CORDONED_ANNOTATION, HOME_ANNOTATION, hostOf, readInstances, type VmInstance } from '../../../domain/migration/cluster.ts'
-import {
-  type MigrationAttempt,
-  migrationManifest,
-  migrationOf,
-  type Move,
-  type Progress,
-  progressOf,
-} from '../../../domain/migration/progress.ts'
+import { hasVm, HOME_ANNOTATION, readInstances } from '../../../domain/migration/cluster.ts'
+import { type MigrationAttempt, migrationManifest, type Move, type Progress, progressOf } from '../../../domain/migration/progress.ts'
 import type { KubeClient } from '../../../lib/kubernetes/client.ts'
 import { isKubeError, isTransient } from '../../../lib/kubernetes/errors.ts'
+import { type MigratableView, MIGRATION_LABEL, migrationView } from '../../../lib/kubernetes/kubevirt.ts'
+import { CORDONED_ANNOTATION, readNode } from '../../../lib/kubernetes/node.ts'
+import { unboundPodView } from '../../../lib/kubernetes/pod.ts'
 import { textAt } from '../../../lib/kubernetes/reading.ts'
-import { paths, unboundPodView } from '../../../lib/kubernetes/resources.ts'
+import { paths } from '../../../lib/kubernetes/resources.ts'
 import { createTurns } from '../../../lib/time/poll.ts'
 import { inColumns } from '../../../report/conditions/columns.ts'
 import { isWorthRetrying, messageOf, type MigrationRun, retry } from './workstation.ts'
@@ -41,12 +37,11 @@ const migrationsIn = (namespace?: string): string =>
 const isOpen = ({ kind }: Result): boolean => kind === 'start' || kind === 'waiting'
 
 /** The scheduler's message for a target pod, by the uid of its migration. */
-const unscheduledOf = (pod: unknown) =>
-  [textAt(pod, 'metadata', 'labels', 'kubevirt.io/migrationJobUID'), unboundPodView(pod).unschedulable] as const
+const unscheduledOf = (pod: unknown) => [textAt(pod, 'metadata', 'labels', MIGRATION_LABEL), unboundPodView(pod).unschedulable] as const
 
 /** Migrations are read first, so that an instance is never older than a migration that has ended. */
 async function look(client: KubeClient) {
-  const { items: migrations } = await client.list(migrationsIn(), { project: migrationOf })
+  const { items: migrations } = await client.list(migrationsIn(), { project: migrationView })
   const [instances, { items: targets }] = await Promise.all([
     readInstances(client),
     client.list(paths.pods, { project: unscheduledOf, labelSelector: 'kubevirt.io=virt-launcher', fieldSelector: 'spec.nodeName=' }),
@@ -79,9 +74,9 @@ export class Migrations {
     }
   }
 
-  record(guest: Pick<VmInstance, 'namespace' | 'name' | 'node'>, kind: Result['kind'], text: string): void {
+  record(guest: Pick<MigratableView, 'namespace' | 'name' | 'nodeName'>, kind: Result['kind'], text: string): void {
     const vm = fullName(guest)
-    this.#results.set(vm, { vm, from: guest.node, node: guest.node, kind, text })
+    this.#results.set(vm, { vm, from: guest.nodeName, node: guest.nodeName, kind, text })
   }
 
   /** All migrations are created at once. KubeVirt queues them by its own limits, and finishes them even if this command is interrupted. */
@@ -103,7 +98,7 @@ export class Migrations {
     }
   }
 
-  has(guest: VmInstance): boolean {
+  has(guest: MigratableView): boolean {
     return this.#results.has(fullName(guest))
   }
 
@@ -144,7 +139,7 @@ export class Migrations {
     const trouble = progress.kind === 'waiting' ? progress.trouble : ''
     if (trouble !== '') one.attempt = { ...one.attempt, trouble }
     const text = trouble === '' ? progress.text : `${progress.text}: ${trouble}`
-    this.#update({ ...before, kind: progress.kind, node: instance?.node ?? '', text })
+    this.#update({ ...before, kind: progress.kind, node: instance?.nodeName ?? '', text })
   }
 
   /** A call without an answer may have created the migration, so it is repeated only after the next look. */
@@ -179,9 +174,9 @@ const MAX_CONFLICTS = 5
 
 /** Leaves a cordon of somebody else alone. The write is conditional, because that cordon could come between the read and the write. */
 export async function setCordon(run: MigrationRun, node: string, isOn: boolean): Promise<void> {
-  const { client, roomLabel, print } = run
+  const { client, print } = run
   const attempt = async (conflicts = 0): Promise<void> => {
-    const { cordon, resourceVersion } = hostOf(await client.get(paths.node(node)), roomLabel)
+    const { cordon, resourceVersion } = await readNode(client, node)
     if (cordon !== (isOn ? 'none' : 'evacuate')) return
     const metadata = { resourceVersion, annotations: { [CORDONED_ANNOTATION]: isOn ? 'evacuate' : null } }
     try {
@@ -196,7 +191,7 @@ export async function setCordon(run: MigrationRun, node: string, isOn: boolean):
 }
 
 export interface HomeNote {
-  readonly guest: VmInstance
+  readonly guest: MigratableView
   /** Undefined removes the annotation. */
   readonly room: string | undefined
 }
@@ -211,7 +206,7 @@ const RETRIES = 5
 export async function writeHomeNotes(run: MigrationRun, notes: readonly HomeNote[]): Promise<readonly FailedNote[]> {
   const inTurn = createTurns(MAX_PARALLEL_WRITES)
   const write = async ({ guest, room }: HomeNote): Promise<readonly FailedNote[]> => {
-    const path = (guest.hasVm ? paths.virtualMachine : paths.virtualMachineInstance)(guest.namespace, guest.name)
+    const path = (hasVm(guest) ? paths.virtualMachine : paths.virtualMachineInstance)(guest.namespace, guest.name)
     const patch = { metadata: { annotations: { [HOME_ANNOTATION]: room ?? null } } }
     try {
       await retry(run, async () => inTurn(async () => run.client.patchMerge(path, patch)), { retries: RETRIES })
@@ -224,7 +219,7 @@ export async function writeHomeNotes(run: MigrationRun, notes: readonly HomeNote
 }
 
 export function noteWarning({ guest, room, reason }: FailedNote): string {
-  const annotate = `kubectl -n ${guest.namespace} annotate ${guest.hasVm ? 'vm' : 'vmi'} ${guest.name} ${HOME_ANNOTATION}`
+  const annotate = `kubectl -n ${guest.namespace} annotate ${hasVm(guest) ? 'vm' : 'vmi'} ${guest.name} ${HOME_ANNOTATION}`
   return room === undefined
     ? `warning: ${fullName(guest)} keeps its home room: ${reason}\n  next: ${annotate}-`
     : `warning: the home room of ${fullName(guest)} was not noted, so rebalance will not move it back: ${reason}\n  next: ${annotate}=${room}`

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { readFences } from '../../../domain/failover/fence/fence-object.ts'
 import { fullName } from '../../../domain/failover/fence/names.ts'
-import { readSite } from '../../../domain/migration/cluster.ts'
+import { readSite, roomOfNode } from '../../../domain/migration/cluster.ts'
 import { type AwayVm, type Homecoming, type MemberStatus, planHomecoming, whyNotBack } from '../../../domain/migration/home.ts'
 import { migrationManifest, type Move } from '../../../domain/migration/progress.ts'
 import { inColumns } from '../../../report/conditions/columns.ts'
@@ -39,13 +39,13 @@ function movesOf({ site, vms }: Plan): readonly Move[] {
   const homes = new Map(vms.filter(canGo).map((vm) => [fullName(vm), vm.home]))
   return site.guests.flatMap((guest): Move[] => {
     const home = homes.get(fullName(guest))
-    const isDestination = (node: string): boolean => site.hosts.some(({ name, room }) => name === node && room === home)
+    const isDestination = (node: string): boolean => roomOfNode(site, node) === home
     return home === undefined ? [] : [{ guest, isDestination, nodeSelector: { [site.roomLabel]: home } }]
   })
 }
 
 function closingLines({ site, vms }: Plan, members: readonly MemberStatus[]): readonly string[] {
-  const cordons = site.hosts.flatMap(({ name, cordon }) => {
+  const cordons = site.nodes.flatMap(({ name, cordon }) => {
     const why = members.flatMap((member) => (member.node === name ? (whyNotBack(member) ?? []) : []))
     return cordon === 'none' ? [] : [`node ${name} stays cordoned: ${cordon === 'other' ? 'evacuate did not cordon it' : why.join()}`]
   })
@@ -63,7 +63,7 @@ export async function rebalance(given: MigrationRun, readMembers: ReadMembers): 
   const migrations = new Migrations(run)
   for (const { guest } of moves) migrations.record(guest, 'start', 'not started')
   const left = plan.vms.filter((vm) => !canGo(vm))
-  for (const vm of left) migrations.record({ ...vm, node: vm.runsOn }, 'left', `not moved: ${vm.waitsFor}`)
+  for (const vm of left) migrations.record({ ...vm, nodeName: vm.runsOn }, 'left', `not moved: ${vm.waitsFor}`)
   let closing: readonly string[] = ['VMs that have not moved keep running where they are. To continue, run this command again.']
   let away = left.length
   await migrations.attempt(async () => {

@@ -1,6 +1,6 @@
 /** What the launcher pod of a VM would request after a restart. It can differ from the running pod. Pure. */
 import { at, listAt, textAt } from '../../../lib/kubernetes/reading.ts'
-import { quantity } from '../../../lib/kubernetes/resources.ts'
+import { findCondition, namespaceOf, quantity } from '../../../lib/kubernetes/resources.ts'
 import { type Constraints, type NodeRules, nodeRulesOf } from '../../../lib/kubernetes/scheduling.ts'
 
 /** The parts of an instance's spec, or of a VM's template, that decide whether its pod can start. */
@@ -55,9 +55,7 @@ export function guestSpec(object: unknown, namespace: string): GuestSpec {
 
 /** The template of a VM, if it has changes that wait for a restart. */
 export const pendingTemplate = (vm: unknown): GuestSpec | undefined =>
-  listAt(vm, 'status', 'conditions').some((one) => textAt(one, 'type') === 'RestartRequired' && textAt(one, 'status') === 'True')
-    ? guestSpec(at(vm, 'spec', 'template'), textAt(vm, 'metadata', 'namespace'))
-    : undefined
+  findCondition(vm, 'RestartRequired', 'True') !== undefined ? guestSpec(at(vm, 'spec', 'template'), namespaceOf(vm)) : undefined
 
 /** Whether `nextConstraints` accounts for all of the changes. */
 export const isPredictable = (running: GuestSpec, next: GuestSpec): boolean =>

@@ -1,7 +1,8 @@
 /** Executes one step of a plan, and interprets the API server's answer. */
 import type { KubeClient } from '../../../lib/kubernetes/client.ts'
 import { isKubeError } from '../../../lib/kubernetes/errors.ts'
-import { type NodeView, nodeView, paths } from '../../../lib/kubernetes/resources.ts'
+import { type NodeView, readNode } from '../../../lib/kubernetes/node.ts'
+import { paths } from '../../../lib/kubernetes/resources.ts'
 import type { Clock } from '../../../lib/time/clock.ts'
 import { EXCLUDE_LABEL, EXCLUDED_ANNOTATION, mayExclude, TOUCH_ANNOTATION } from '../fence/names.ts'
 import { fencedEpoch, type FencedIn, hasTaint, isUnfencedSince, outOfServiceTaint, staleUnfencePatch, withTaint } from '../fence/taints.ts'
@@ -170,7 +171,7 @@ export async function taintNode(
   for (let attempt = 1; ; attempt++) {
     let node: NodeView
     try {
-      node = nodeView(await client.get(paths.node(name), call))
+      node = await readNode(client, name, call)
     } catch (error) {
       if (isKubeError(error, 'not-found')) return 'gone'
       throw error
@@ -194,12 +195,12 @@ export async function taintNode(
 }
 
 export async function checkBoot(client: KubeClient, { node, bootId }: Omit<Tainting, 'taint'>, call: CallLimits): Promise<StepOutcome> {
-  return nodeView(await client.get(paths.node(node), call)).bootId === bootId ? 'done' : 'replaced'
+  return (await readNode(client, node, call)).bootId === bootId ? 'done' : 'replaced'
 }
 
 /** `replaced` means that the Node changed meanwhile. */
 export async function putBackInService(client: KubeClient, name: string, call: CallLimits): Promise<StepOutcome> {
-  const { resourceVersion, taints } = nodeView(await client.get(paths.node(name), call))
+  const { resourceVersion, taints } = await readNode(client, name, call)
   const kept = taints.filter((taint) => !hasTaint([taint], outOfServiceTaint))
   return unlessReplaced(client.patchMerge(paths.node(name), { metadata: { resourceVersion }, spec: { taints: kept } }, call))
 }
@@ -213,7 +214,7 @@ async function releaseVolumes(
 ): Promise<StepOutcome> {
   let outcome: StepOutcome = 'replaced'
   for (let attempt = 1; attempt <= TAINT_ATTEMPTS && outcome === 'replaced'; attempt++) {
-    const { resourceVersion, taints, annotations, volumesInUse } = nodeView(await client.get(paths.node(name), call))
+    const { resourceVersion, taints, annotations, volumesInUse } = await readNode(client, name, call)
     // The resource version makes this atomic: a concurrent un-fence causes a 409.
     if (fencedEpoch(taints) !== fence.epoch || isUnfencedSince(annotations, fence)) return 'replaced'
     const status = { volumesInUse: volumesInUse.filter((volume) => !volumes.includes(volume)) }
@@ -224,7 +225,7 @@ async function releaseVolumes(
 
 /** Sets Medik8s' exclude label. `replaced` means that a remediation has begun, or that the label exists. */
 async function excludeNode(client: KubeClient, name: string, fence: FencedIn, call: CallLimits): Promise<StepOutcome> {
-  const node = nodeView(await client.get(paths.node(name), call))
+  const node = await readNode(client, name, call)
   if (isUnfencedSince(node.annotations, fence) || !mayExclude(node)) return 'replaced'
   // The resource version prevents stopping a remediation that starts concurrently.
   const { resourceVersion } = node

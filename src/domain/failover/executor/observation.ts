@@ -2,16 +2,11 @@
 import { ClusterCache, type Listener } from '../../../lib/kubernetes/cache.ts'
 import type { CallOptions, KubeClient } from '../../../lib/kubernetes/client.ts'
 import { isKubeError, type KubeError } from '../../../lib/kubernetes/errors.ts'
+import { nodeView } from '../../../lib/kubernetes/node.ts'
+import { podView, unboundPodView } from '../../../lib/kubernetes/pod.ts'
 import { createSharing, listAt, textAt } from '../../../lib/kubernetes/reading.ts'
-import {
-  type LeaseView,
-  leaseView,
-  nodeView,
-  paths,
-  podView,
-  unboundPodView,
-  volumeAttachmentView,
-} from '../../../lib/kubernetes/resources.ts'
+import { type LeaseView, leaseView, paths } from '../../../lib/kubernetes/resources.ts'
+import { volumeAttachmentView } from '../../../lib/kubernetes/volumes.ts'
 import { startCollection, type WatchEnding } from '../../../lib/kubernetes/watch.ts'
 import { readWebhooks } from '../../../lib/kubernetes/webhooks.ts'
 import { sleep } from '../../../lib/time/clock.ts'

@@ -3,7 +3,7 @@ import { gunzipSync, gzipSync } from 'node:zlib'
 import type { CallOptions, KubeClient } from '../../../lib/kubernetes/client.ts'
 import { isKubeError } from '../../../lib/kubernetes/errors.ts'
 import { textAt } from '../../../lib/kubernetes/reading.ts'
-import { paths } from '../../../lib/kubernetes/resources.ts'
+import { nameOf, paths } from '../../../lib/kubernetes/resources.ts'
 import {
   type CommittedFence,
   emptyFenceStatus,
@@ -173,8 +173,6 @@ const forFirstCrd = (status: FenceStatus): FenceStatus => ({
 
 // Hides the Fence objects of other cluster ids from an agent. They outlive an uninstallation, and the next installation numbers its epochs from 0 again. Where
 // one of them has the name `fence-7`, this cluster's object is called `fence-7-` plus the start of its id. Agents may not delete Fences, so the old one stays.
-
-const nameOf = (object: unknown): string => textAt(object, 'metadata', 'name')
 
 /** @param clusterId undefined while no membership is known */
 export function withOwnFences(client: KubeClient, clusterId: () => string | undefined): KubeClient {

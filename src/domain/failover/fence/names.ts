@@ -1,5 +1,5 @@
 /** Names that are written into the cluster: of the Fence object, of taints and of annotations. */
-import type { NodeView, Taint } from '../../../lib/kubernetes/resources.ts'
+import type { NodeView, Taint } from '../../../lib/kubernetes/node.ts'
 import type { RecordedReturn } from './fence.ts'
 
 /** The name of the Fence object, which operators also type. */
@@ -15,6 +15,8 @@ export const OUT_OF_SERVICE_TAINT_KEY = 'node.kubernetes.io/out-of-service'
 /** The value that makes an out-of-service taint ours; one with another value is never touched. */
 export const OUT_OF_SERVICE_TAINT_VALUE = 'roomfence'
 export const OPT_OUT_ANNOTATION = 'roomfence.io/opt-out'
+export const isOptedOut = ({ annotations }: Pick<NodeView, 'annotations'>): boolean =>
+  (annotations[OPT_OUT_ANNOTATION] ?? 'false') !== 'false'
 export const PRIORITY_ANNOTATION = 'roomfence.io/priority'
 export const UNFENCE_ANNOTATION = 'roomfence.io/unfence'
 /** An operator confirmation that a fenced node is dead; the value names the fence and who says so: `fence-7,ada`. */

@@ -1,7 +1,7 @@
 import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { clusterId } from '../../../consensus/protocol/ids.ts'
-import type { Taint } from '../../../lib/kubernetes/resources.ts'
+import type { Taint } from '../../../lib/kubernetes/node.ts'
 import {
   fencedTaint,
   immuneTolerations,

@@ -1,6 +1,7 @@
 /** Our taints in a Node's taint list, which is atomic and shared with other writers. Pure. */
 import type { Membership } from '../../../consensus/protocol/membership.ts'
-import type { NodeView, Taint, Toleration } from '../../../lib/kubernetes/resources.ts'
+import type { NodeView, Taint } from '../../../lib/kubernetes/node.ts'
+import type { Toleration } from '../../../lib/kubernetes/pod.ts'
 import {
   FENCED_TAINT_KEY,
   OUT_OF_SERVICE_TAINT_KEY,

@@ -1,5 +1,5 @@
 /** The fate and the downtime of each VM of a fence (docs/operations.md, "What happened to the VMs"). Every surface prints these. Pure. */
-import type { VirtualMachineInstanceView, VirtualMachineView } from '../../../lib/kubernetes/resources.ts'
+import type { VirtualMachineInstanceView, VirtualMachineView } from '../../../lib/kubernetes/kubevirt.ts'
 import { type EarlyVm, FATES, type Fence, type RecordedOutcome, type VmRecord, type VmState } from '../fence/fence.ts'
 import { compareText, fenceId, fullName } from '../fence/names.ts'
 import { newRecord } from '../plan/record.ts'

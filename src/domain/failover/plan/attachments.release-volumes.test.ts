@@ -7,8 +7,8 @@ import {
   exampleVolume,
   notReadyNodes,
 } from '../../../../test/support/failover-examples.ts'
-import type { PersistentVolumeView, PodView } from '../../../lib/kubernetes/resources.ts'
-import { inUseName } from '../../../lib/kubernetes/volumes.ts'
+import type { PodView } from '../../../lib/kubernetes/pod.ts'
+import { inUseName, type PersistentVolumeView } from '../../../lib/kubernetes/volumes.ts'
 import { emptyFenceStatus, type VmRecord } from '../fence/fence.ts'
 import type { ProofAnswer } from '../fence/proofs.ts'
 import { releasedVolumeKey } from './attachments.ts'

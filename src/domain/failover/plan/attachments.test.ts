@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import { exampleInput, exampleLauncher, exampleVolume } from '../../../../test/support/failover-examples.ts'
-import type { VolumeAttachmentView } from '../../../lib/kubernetes/resources.ts'
+import type { VolumeAttachmentView } from '../../../lib/kubernetes/volumes.ts'
 import { fencedTaint, outOfServiceTaint } from '../fence/taints.ts'
 import type { PlanInput } from './plan-input.ts'
 import { planFailover } from './plan.ts'

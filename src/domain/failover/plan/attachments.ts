@@ -1,7 +1,6 @@
 /** Tracks the VolumeAttachments of fenced nodes. Pure. */
 import type { NodeId } from '../../../consensus/protocol/ids.ts'
-import type { PersistentVolumeView } from '../../../lib/kubernetes/resources.ts'
-import { inUseName } from '../../../lib/kubernetes/volumes.ts'
+import { inUseName, type PersistentVolumeView } from '../../../lib/kubernetes/volumes.ts'
 import type { RecordedAttachment } from '../fence/fence.ts'
 import { fullName } from '../fence/names.ts'
 import { isOutOfService } from '../fence/taints.ts'

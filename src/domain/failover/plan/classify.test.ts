@@ -10,7 +10,7 @@ import {
   exampleVolumes,
   notReadyNodes,
 } from '../../../../test/support/failover-examples.ts'
-import { type PodView, podView } from '../../../lib/kubernetes/resources.ts'
+import { type PodView, podView } from '../../../lib/kubernetes/pod.ts'
 import type { ProofAnswer } from '../fence/proofs.ts'
 import { classifyPods } from './classify.ts'
 import type { PlanInput } from './plan-input.ts'

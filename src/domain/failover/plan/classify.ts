@@ -1,13 +1,8 @@
 /** Classifies the pods of fenced nodes, which decides their order and the proof that they need (docs/protocol/execution.md). Pure. */
-import {
-  mayServeStorage,
-  type PersistentVolumeView,
-  type PodView,
-  type VirtualMachineInstanceView,
-  type VirtualMachineView,
-} from '../../../lib/kubernetes/resources.ts'
-import { volumeFormOf } from '../../../lib/kubernetes/volumes.ts'
-import { fullName, OPT_OUT_ANNOTATION, PRIORITY_ANNOTATION } from '../fence/names.ts'
+import type { VirtualMachineInstanceView, VirtualMachineView } from '../../../lib/kubernetes/kubevirt.ts'
+import { mayServeStorage, type PodView } from '../../../lib/kubernetes/pod.ts'
+import { type PersistentVolumeView, volumeFormOf } from '../../../lib/kubernetes/volumes.ts'
+import { fullName, isOptedOut, OPT_OUT_ANNOTATION, PRIORITY_ANNOTATION } from '../fence/names.ts'
 import type { VolumeName } from '../fence/proofs.ts'
 import { toleratesEverything, toleratesFence } from '../fence/taints.ts'
 import type { FailoverConfig, PodSelector } from './config.ts'
@@ -69,7 +64,7 @@ export function classifyPods(
     const owningPod = pod.owner?.kind === 'Pod' ? podByUid.get(pod.owner.uid) : pod
     const vmi = owningPod?.owner?.kind === 'VirtualMachineInstance' ? vmiByUid.get(owningPod.owner.uid) : undefined
     const vm = vmi === undefined ? undefined : snapshot.vms.get(fullName(vmi))
-    const optedOut = [pod, vmi, vm].some((object) => isTrue(object?.annotations[OPT_OUT_ANNOTATION]))
+    const optedOut = [pod, vmi, vm].some((object) => object !== undefined && isOptedOut(object))
     const isFinished = finished.has(pod)
     const ownClass = classOf(pod, vmi, config)
     // A finished launcher is left over from a migration, and does not stand for its VM.
@@ -108,21 +103,19 @@ export function classifyPods(
   })
 }
 
-const isTrue = (value: string | undefined): boolean => value !== undefined && value !== 'false'
-
 /** Longhorn treats the deletion of these pods as the loss of the data that they serve. */
 const LONGHORN_MANAGERS: ReadonlySet<string> = new Set(['instance-manager', 'backing-image-manager'])
 
 const isOfLonghorn = ({ labels }: PodView): boolean => LONGHORN_MANAGERS.has(labels['longhorn.io/component'] ?? '')
 
 /** Why a pod is never deleted. */
-export function skipReason(pod: PodView, isOptedOut: boolean): string | undefined {
+export function skipReason(pod: PodView, hasOptedOut: boolean): string | undefined {
   if (pod.annotations['kubernetes.io/config.mirror'] !== undefined)
     return 'a static pod: deleting its mirror pod has no effect, because the kubelet recreates it'
   if (pod.owner?.kind === 'DaemonSet') return 'a DaemonSet pod: it belongs to its node'
   if (pod.isNodeJob) return 'a Job that is pinned to its node: it cannot run elsewhere'
   if (isOfLonghorn(pod)) return 'a pod of Longhorn that belongs to its node'
-  return staysByTolerations(pod) ?? (isOptedOut ? `opted out (${OPT_OUT_ANNOTATION})` : undefined)
+  return staysByTolerations(pod) ?? (hasOptedOut ? `opted out (${OPT_OUT_ANNOTATION})` : undefined)
 }
 
 function staysByTolerations({ owner, tolerations }: PodView): string | undefined {

@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import { exampleInput, exampleLauncher, examplePod, exampleVolume, notReadyNodes } from '../../../../test/support/failover-examples.ts'
-import { type PersistentVolumeView, type PodView, persistentVolumeView } from '../../../lib/kubernetes/resources.ts'
+import type { PodView } from '../../../lib/kubernetes/pod.ts'
+import { type PersistentVolumeView, persistentVolumeView } from '../../../lib/kubernetes/volumes.ts'
 import type { ProofAnswer } from '../fence/proofs.ts'
 import { planFailover } from './plan.ts'
 import type { Snapshot } from './snapshot.ts'

@@ -3,8 +3,9 @@
  * covers them, so the kubelet must end such a pod itself (docs/protocol/proofs.md, "Mounts of held pods"). Pure.
  */
 import type { NodeId } from '../../../consensus/protocol/ids.ts'
+import { AGENT_ANNOTATION, type NodeView } from '../../../lib/kubernetes/node.ts'
+import type { PodView } from '../../../lib/kubernetes/pod.ts'
 import { textAt } from '../../../lib/kubernetes/reading.ts'
-import { AGENT_ANNOTATION, type NodeView, type PodView } from '../../../lib/kubernetes/resources.ts'
 import { isOff } from '../fence/proofs.ts'
 import type { PlanInput } from './plan-input.ts'
 import type { PodVerdict } from './pod-verdict.ts'

@@ -10,6 +10,7 @@ const lease = (name: string, holder: string, namespace = 'kube-system') => ({
   resourceVersion: '1',
   holder,
   renewTime: '',
+  durationMs: 0,
 })
 
 describe('leader leases of a fenced node', () => {

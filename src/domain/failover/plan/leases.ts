@@ -1,6 +1,7 @@
 /** Releases the leader-election Leases of fenced nodes, so that the next candidate leads without a wait of its own. Pure. */
 import type { NodeId } from '../../../consensus/protocol/ids.ts'
-import type { LeaseView, PodView } from '../../../lib/kubernetes/resources.ts'
+import type { PodView } from '../../../lib/kubernetes/pod.ts'
+import type { LeaseView } from '../../../lib/kubernetes/resources.ts'
 import type { FenceStatus, RecordedLease } from '../fence/fence.ts'
 import { fullName } from '../fence/names.ts'
 import { isOff } from '../fence/proofs.ts'

@@ -8,7 +8,7 @@ import {
   exampleVolume,
   exampleVolumes,
 } from '../../../../test/support/failover-examples.ts'
-import type { PodView } from '../../../lib/kubernetes/resources.ts'
+import type { PodView } from '../../../lib/kubernetes/pod.ts'
 import type { ProofAnswer } from '../fence/proofs.ts'
 import { outOfServiceTaint } from '../fence/taints.ts'
 import type { PlanInput } from './plan-input.ts'

@@ -3,7 +3,7 @@
  * taint it also force-deletes them. So pods that must stay have to be observed as immune first. Pure.
  */
 import type { NodeId } from '../../../consensus/protocol/ids.ts'
-import type { PodView } from '../../../lib/kubernetes/resources.ts'
+import type { PodView } from '../../../lib/kubernetes/pod.ts'
 import { fullName } from '../fence/names.ts'
 import type { ProofAnswer } from '../fence/proofs.ts'
 import { immuneTolerations, isOutOfService } from '../fence/taints.ts'

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import { exampleInput, exampleVm } from '../../../../test/support/failover-examples.ts'
-import { type UnboundPodView, unboundPodView } from '../../../lib/kubernetes/resources.ts'
+import { type UnboundPodView, unboundPodView } from '../../../lib/kubernetes/pod.ts'
 import type { PlanInput } from './plan-input.ts'
 import { UNPLACED_SHOWN } from './plan-status.ts'
 import { planFailover } from './plan.ts'

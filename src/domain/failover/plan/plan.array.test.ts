@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { inputOnArray, planOnArray } from '../../../../test/support/array-plan.ts'
 import { exampleLauncher } from '../../../../test/support/failover-examples.ts'
-import { nodeView } from '../../../lib/kubernetes/resources.ts'
+import { nodeView } from '../../../lib/kubernetes/node.ts'
 import type { Proofs } from '../fence/proofs.ts'
 import { fencedTaint, outOfServiceTaint } from '../fence/taints.ts'
 import type { PlanInput } from './plan-input.ts'

@@ -8,7 +8,8 @@ import {
   exampleVmi,
   exampleVolumes,
 } from '../../../../test/support/failover-examples.ts'
-import { type PodView, type VirtualMachineInstanceView, virtualMachineInstanceView } from '../../../lib/kubernetes/resources.ts'
+import { type VirtualMachineInstanceView, virtualMachineInstanceView } from '../../../lib/kubernetes/kubevirt.ts'
+import type { PodView } from '../../../lib/kubernetes/pod.ts'
 import { emptyFenceStatus, type VmRecord } from '../fence/fence.ts'
 import { type Plan, planFailover } from './plan.ts'
 import type { Step } from './steps.ts'

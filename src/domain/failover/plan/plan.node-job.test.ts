@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { exampleInput } from '../../../../test/support/failover-examples.ts'
-import { mayServeStorage, podView } from '../../../lib/kubernetes/resources.ts'
+import { mayServeStorage, podView } from '../../../lib/kubernetes/pod.ts'
 import { planFailover } from './plan.ts'
 
 const named = (key: string, ...values: readonly string[]) => [{ key, operator: 'In', values }]

@@ -29,6 +29,7 @@ describe('a node that says that it was un-fenced after the fence', () => {
     resourceVersion: '1',
     holder: `${node}_1`,
     renewTime: '',
+    durationMs: 0,
   }))
 
   test('is not changed, and does not delay the other nodes', () => {

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { exampleInput, exampleLauncher, exampleVm, exampleVmi } from '../../../../test/support/failover-examples.ts'
-import { podView } from '../../../lib/kubernetes/resources.ts'
+import { podView } from '../../../lib/kubernetes/pod.ts'
 import { planFailover } from './plan.ts'
 
 const MESSAGE = 'Pod was terminated in response to imminent node shutdown.'

@@ -12,7 +12,7 @@ import {
   exampleVolumes,
   notReadyNodes,
 } from '../../../../test/support/failover-examples.ts'
-import type { PodView } from '../../../lib/kubernetes/resources.ts'
+import type { PodView } from '../../../lib/kubernetes/pod.ts'
 import { emptyFenceStatus } from '../fence/fence.ts'
 import type { ProofAnswer } from '../fence/proofs.ts'
 import type { PlanInput } from './plan-input.ts'
@@ -165,7 +165,9 @@ describe('a plan', () => {
   })
 
   test("releases a leader Lease only when its holder's node is proved off", () => {
-    const leases = [{ uid: 'l', name: 'kcm', namespace: 'kube-system', resourceVersion: '1', holder: 'b1_5f', renewTime: '' }]
+    const leases = [
+      { uid: 'l', name: 'kcm', namespace: 'kube-system', resourceVersion: '1', holder: 'b1_5f', renewTime: '', durationMs: 0 },
+    ]
     const released = (proof: ProofAnswer) =>
       steps(planFailover(exampleInput({ snapshot: { leases }, proofs: { node: () => proof, workload: () => never } }))).filter(
         (step) => step.kind === 'release-lease',

@@ -2,7 +2,7 @@
  * Plans the next steps of a failover (docs/protocol/execution.md). The plan depends only on the cluster and the Fence, so it
  * is idempotent and any agent can continue it. Pure.
  */
-import type { VirtualMachineInstanceView } from '../../../lib/kubernetes/resources.ts'
+import type { VirtualMachineInstanceView } from '../../../lib/kubernetes/kubevirt.ts'
 import type { FateCode, FenceStatus, VmRecord } from '../fence/fence.ts'
 import { compareText, fullName } from '../fence/names.ts'
 import { isUnfencedSince, unfencedSinceReason } from '../fence/taints.ts'

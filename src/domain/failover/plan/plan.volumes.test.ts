@@ -1,7 +1,7 @@
 /** Which volume a claim has: the proof and the data gate are asked about that one (docs/protocol/execution.md, "Data gate"). */
 import { describe, expect, test } from 'vitest'
 import { exampleInput, exampleLauncher, examplePod } from '../../../../test/support/failover-examples.ts'
-import { persistentVolumeView, type VolumeAttachmentView } from '../../../lib/kubernetes/resources.ts'
+import { persistentVolumeView, type VolumeAttachmentView } from '../../../lib/kubernetes/volumes.ts'
 import type { ProofAnswer } from '../fence/proofs.ts'
 import type { PlanInput } from './plan-input.ts'
 import { planFailover } from './plan.ts'

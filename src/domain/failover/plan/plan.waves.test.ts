@@ -6,7 +6,7 @@ import {
   exampleRecord,
   exampleVmi,
 } from '../../../../test/support/failover-examples.ts'
-import { virtualMachineInstanceView } from '../../../lib/kubernetes/resources.ts'
+import { virtualMachineInstanceView } from '../../../lib/kubernetes/kubevirt.ts'
 import { emptyFenceStatus } from '../fence/fence.ts'
 import type { PlanInput } from './plan-input.ts'
 import { planFailover } from './plan.ts'

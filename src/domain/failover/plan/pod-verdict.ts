@@ -1,6 +1,6 @@
 /** Whether one pod of a fenced node may be cleared now: its proof, then the data gate (docs/protocol/proofs.md and P4). Pure. */
 import type { NodeId } from '../../../consensus/protocol/ids.ts'
-import type { PodView } from '../../../lib/kubernetes/resources.ts'
+import type { PodView } from '../../../lib/kubernetes/pod.ts'
 import { compareText, fullName } from '../fence/names.ts'
 import type { DataGate, Proof, ProofAnswer, Proofs } from '../fence/proofs.ts'
 import type { ClassifiedPod } from './classify.ts'

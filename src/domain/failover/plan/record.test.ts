@@ -1,7 +1,8 @@
 /** What is kept of a fence when several hands write its record, or when the API server was set back in time. */
 import { describe, expect, test } from 'vitest'
 import { exampleInput, exampleLauncher, exampleRecord, exampleVm, exampleVmi } from '../../../../test/support/failover-examples.ts'
-import type { PodView, VirtualMachineInstanceView } from '../../../lib/kubernetes/resources.ts'
+import type { VirtualMachineInstanceView } from '../../../lib/kubernetes/kubevirt.ts'
+import type { PodView } from '../../../lib/kubernetes/pod.ts'
 import { mergeStatus } from '../fence/fence-object.ts'
 import { emptyFenceStatus, type FenceStatus, type RecordedUnfence } from '../fence/fence.ts'
 import { planFailover } from './plan.ts'

@@ -1,5 +1,6 @@
 /** Records each workload before its pod is deleted, because the cluster then forgets that it ran. Pure. */
-import type { PodView, VirtualMachineInstanceView, VirtualMachineView } from '../../../lib/kubernetes/resources.ts'
+import type { VirtualMachineInstanceView, VirtualMachineView } from '../../../lib/kubernetes/kubevirt.ts'
+import type { PodView } from '../../../lib/kubernetes/pod.ts'
 import { isSettled, type VmRecord, type WorkloadState } from '../fence/fence.ts'
 import { fullName, remediationTaints } from '../fence/names.ts'
 import { evictingTaints, taintText } from '../fence/taints.ts'

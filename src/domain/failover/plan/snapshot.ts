@@ -1,14 +1,9 @@
 /** The cluster state that a plan is made from, as plain data. */
-import type {
-  LeaseView,
-  NodeView,
-  PersistentVolumeView,
-  PodView,
-  UnboundPodView,
-  VirtualMachineInstanceView,
-  VirtualMachineView,
-  VolumeAttachmentView,
-} from '../../../lib/kubernetes/resources.ts'
+import type { VirtualMachineInstanceView, VirtualMachineView } from '../../../lib/kubernetes/kubevirt.ts'
+import type { NodeView } from '../../../lib/kubernetes/node.ts'
+import type { PodView, UnboundPodView } from '../../../lib/kubernetes/pod.ts'
+import type { LeaseView } from '../../../lib/kubernetes/resources.ts'
+import type { PersistentVolumeView, VolumeAttachmentView } from '../../../lib/kubernetes/volumes.ts'
 import type { FenceStatus } from '../fence/fence.ts'
 import { fullName, type Medik8s } from '../fence/names.ts'
 

@@ -1,5 +1,6 @@
 /** The steps a plan is made of: plain data, each with the reason why it may be done. */
-import type { PodView, Taint, Toleration } from '../../../lib/kubernetes/resources.ts'
+import type { Taint } from '../../../lib/kubernetes/node.ts'
+import type { PodView, Toleration } from '../../../lib/kubernetes/pod.ts'
 import type { RecordedLease, VmRecord } from '../fence/fence.ts'
 import type { Proof } from '../fence/proofs.ts'
 import type { VmAction } from './vm.ts'

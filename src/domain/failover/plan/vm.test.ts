@@ -1,7 +1,7 @@
 import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { defaultFailoverConfig, exampleRecord, exampleVm, exampleVmi } from '../../../../test/support/failover-examples.ts'
-import type { VirtualMachineInstanceView, VirtualMachineView } from '../../../lib/kubernetes/resources.ts'
+import type { VirtualMachineInstanceView, VirtualMachineView } from '../../../lib/kubernetes/kubevirt.ts'
 import type { VmRecord } from '../fence/fence.ts'
 import { advanceVm, type Fate, touchText } from './vm.ts'
 

@@ -2,8 +2,8 @@
  * The fate of a VM, from its record and from what KubeVirt shows (docs/operations.md, "Virtual machines"). The failover acts on it, and
  * every agent reports it. No action stops a VM, and only the failed instance of a Once VM is deleted. Pure.
  */
-import type { Condition, VirtualMachineInstanceView, VirtualMachineView } from '../../../lib/kubernetes/resources.ts'
-import { FATES, type FateCode, type VmRecord, type WorkloadState } from '../fence/fence.ts'
+import type { Condition, VirtualMachineInstanceView, VirtualMachineView } from '../../../lib/kubernetes/kubevirt.ts'
+import { type FateCode, FATES, type VmRecord, type WorkloadState } from '../fence/fence.ts'
 import { TOUCH_ANNOTATION } from '../fence/names.ts'
 import type { FailoverConfig } from './config.ts'
 

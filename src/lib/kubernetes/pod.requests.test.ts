@@ -1,6 +1,8 @@
 import { describe, expect, test } from 'vitest'
-import { quantity, requestsOf } from './resources.ts'
+import { podView } from './pod.ts'
+import { quantity } from './resources.ts'
 
+const requestsOf = (pod: object) => podView(pod).requests
 const asking = (memory: string, more: object = {}) => ({ resources: { requests: { memory, cpu: '100m' } }, ...more })
 const GIBI = 2 ** 30
 
