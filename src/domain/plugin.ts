@@ -7,23 +7,14 @@ import type { YesOrNo } from '../consensus/protocol/reasons.ts'
 import type { State } from '../consensus/protocol/state.ts'
 import type { KubeClient } from '../lib/kubernetes/client.ts'
 import type { Log } from '../lib/observe/log.ts'
-import type { Clock } from '../lib/time/clock.ts'
 import type { Configuration } from './config/schema.ts'
+import type { Env } from './env.ts'
 import type { CommittedFence } from './failover/fence/fence.ts'
 
 /** Each function is called once, when the agent starts. */
 export interface Plugin {
-  readonly storage?: (context: StorageContext) => StorageSystem
+  readonly storage?: (env: Env) => StorageSystem
   readonly power?: (context: PowerContext) => readonly PowerSwitch[]
-}
-
-export interface StorageContext {
-  readonly configuration: Configuration
-  readonly client: KubeClient
-  readonly clock: Clock
-  readonly state: () => State
-  readonly signal: AbortSignal
-  readonly log: Log
 }
 
 export interface StorageSystem {

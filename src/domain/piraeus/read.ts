@@ -1,9 +1,9 @@
 /** Reads a Piraeus installation from the API server. Adapter. */
 import type { KubeClient } from '../../lib/kubernetes/client.ts'
-import { isKubeError } from '../../lib/kubernetes/errors.ts'
+import { ignoring } from '../../lib/kubernetes/errors.ts'
 import { at, listAt, textAt } from '../../lib/kubernetes/reading.ts'
 import { paths } from '../../lib/kubernetes/resources.ts'
-import { type ApiObject, PIRAEUS_API, type Piraeus } from './objects.ts'
+import { type ApiObject, type Piraeus, PIRAEUS_API } from './objects.ts'
 
 const DEFINITION = '/apis/apiextensions.k8s.io/v1/customresourcedefinitions/linstorclusters.piraeus.io'
 
@@ -30,13 +30,7 @@ const satellitePodOf = (pod: unknown) => ({
  */
 export async function readPiraeus(client: KubeClient): Promise<Piraeus | undefined> {
   // Everyone may read discovery. A list would be forbidden even where Piraeus is not installed.
-  const isInstalled = await client.get(`/apis/${PIRAEUS_API}`).then(
-    () => true,
-    (error: unknown) => {
-      if (isKubeError(error, 'not-found')) return false
-      throw error
-    },
-  )
+  const isInstalled = await client.get(`/apis/${PIRAEUS_API}`).then(() => true, ignoring('not-found'))
   const [cluster, other] = isInstalled ? await listAll(client, PIRAEUS_API, 'LinstorCluster', 'linstorclusters') : []
   if (cluster === undefined) return undefined
   if (other !== undefined)

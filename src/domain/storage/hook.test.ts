@@ -14,7 +14,7 @@ test("a hook receives the volume's attributes and the fenced nodes", async () =>
     list: async (_: string, { project }: { project: (object: object) => unknown }) => ({ items: [project({ spec: { csi } })] }),
   }
   const configuration = { storageHooks: { byDriver: { [csi.driver]: hook }, timeoutMs: 20_000 } }
-  const system = hookPlugin.storage?.({ configuration, client, clock: { nowMs: () => 0 } } as never)
+  const system = hookPlugin.storage?.({ configuration, client, nowMs: () => 0 } as never)
   const answers = system?.forFence({ nodes: ['b1'], rooms: ['b'] } as never, client as never, () => undefined)
   expect(await answers?.isDataCurrent?.('vol-7', csi.driver)).toEqual({ data: 'stale', reason: 'behind' })
   expect(JSON.parse(readFileSync(`${hook}.question`, 'utf8'))).toMatchObject({

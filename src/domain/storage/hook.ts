@@ -5,10 +5,9 @@ import { runProgram } from '../../lib/exec.ts'
 import { createConnections } from '../../lib/http/connections.ts'
 import { request } from '../../lib/http/request.ts'
 import type { KubeClient } from '../../lib/kubernetes/client.ts'
-import { mapAt, textAt } from '../../lib/kubernetes/reading.ts'
 import { paths } from '../../lib/kubernetes/resources.ts'
+import { persistentVolumeView, volumeAttributes } from '../../lib/kubernetes/volumes.ts'
 import { cachedFor } from '../../lib/time/poll.ts'
-import type { VolumeName } from '../failover/fence/proofs.ts'
 import type { DataAnswer, Plugin } from '../plugin.ts'
 
 // What a storage hook is asked about a volume, and what it may answer (docs/integrations/storage-hooks.md). Pure.
@@ -52,17 +51,18 @@ function parseAnswer(text: string): DataAnswer {
 }
 
 export const hookPlugin: Plugin = {
-  storage: ({ configuration, client, clock }) => {
+  storage: ({ configuration, client, nowMs }) => {
     const { byDriver, ...limits } = configuration.storageHooks
     const drivers = Object.keys(byDriver)
     const ask = askHookWithin(limits)
     return {
       drivers,
       forFence: ({ nodes, rooms }) => {
-        const attributesOf = createVolumeAttributes(client, drivers, () => clock.nowMs())
+        // Concurrent questions share one list.
+        const listed = cachedFor(ATTRIBUTES_FRESH_MS, nowMs, async () => readAttributes(client, drivers))
         return {
           isDataCurrent: async (handle, driver) => {
-            const attributes = await attributesOf({ driver, handle })
+            const attributes = (await listed()).get(`${driver} ${handle}`) ?? {}
             return ask(byDriver[driver] ?? '', { version: EXCHANGE, driver, handle, attributes, fenced: [...nodes], rooms: [...rooms] })
           },
         }
@@ -122,30 +122,15 @@ export const askHookWithin =
     }
   }
 
-// Reads the volume attributes for storage hooks. Concurrent questions share one list.
+const ATTRIBUTES_FRESH_MS = 5_000
 
-type Attributes = Readonly<Record<string, string>>
-
-const keyOf = ({ driver, handle }: VolumeName): string => `${driver} ${handle}`
-const FRESH_MS = 5_000
-
-function createVolumeAttributes(
-  client: KubeClient,
-  drivers: readonly string[],
-  nowMs: () => number,
-): (volume: VolumeName) => Promise<Attributes> {
-  const list = async (): Promise<ReadonlyMap<string, Attributes>> => {
-    const { items } = await client.list(paths.persistentVolumes, {
-      project: (object): readonly [string, Attributes] | undefined => {
-        const driver = textAt(object, 'spec', 'csi', 'driver')
-        if (!drivers.includes(driver)) return undefined
-        return [keyOf({ driver, handle: textAt(object, 'spec', 'csi', 'volumeHandle') }), mapAt(object, 'spec', 'csi', 'volumeAttributes')]
-      },
-    })
-    return new Map(items)
+/** The attributes of the volumes of these drivers, by `driver handle`. */
+async function readAttributes(client: KubeClient, drivers: readonly string[]) {
+  const project = (object: unknown) => {
+    const { driver, handle } = persistentVolumeView(object)
+    return drivers.includes(driver) ? ([`${driver} ${handle}`, volumeAttributes(object)] as const) : undefined
   }
-  const listed = cachedFor(FRESH_MS, nowMs, list)
-  return async (volume) => (await listed()).get(keyOf(volume)) ?? {}
+  return new Map((await client.list(paths.persistentVolumes, { project })).items)
 }
 
 // The conformance test for storage hooks.

@@ -5,7 +5,8 @@ import { request } from '../../lib/http/request.ts'
 import { at, listAt, numberAt, textAt, texts } from '../../lib/kubernetes/reading.ts'
 import { resourceOfHandle } from '../../lib/kubernetes/volumes.ts'
 import { createPoll } from '../../lib/time/poll.ts'
-import type { Plugin, StorageContext } from '../plugin.ts'
+import type { Env } from '../env.ts'
+import type { Plugin } from '../plugin.ts'
 
 /** @param path after `/v1/` */
 export type AskLinstor = (path: string) => Promise<unknown>
@@ -77,9 +78,9 @@ export function linstorAt({ url, secret, timeoutMs = TIMEOUT_MS, maxLength = MAX
 }
 
 export const linstorPlugin: Plugin = {
-  storage: (context) => ({
+  storage: (env) => ({
     drivers: ['linstor.csi.linbit.com'],
-    forFence: ({ nodes }, _client, onChange) => new ControllerRecovery(context, nodes, onChange),
+    forFence: ({ nodes }, _client, onChange) => new ControllerRecovery(env, nodes, onChange),
   }),
 }
 
@@ -94,24 +95,24 @@ const RECOVERY_TIMEOUT_MS = 5_000
  * wait for the dead satellites. Any failure ends the wait for good, as with an API that needs a certificate or a token.
  */
 class ControllerRecovery {
-  readonly #context: StorageContext
+  readonly #env: Env
   readonly #fenced: readonly string[]
   readonly #poll
   /** `lost`: its Service has no ready endpoint on a surviving node. A set has the resources without a device path. */
   #state: 'unread' | 'lost' | ReadonlySet<string> | 'over' = 'unread'
 
-  constructor(context: StorageContext, fenced: readonly string[], onChange: () => void) {
-    this.#context = context
+  constructor(env: Env, fenced: readonly string[], onChange: () => void) {
+    this.#env = env
     this.#fenced = fenced
     const update = async (): Promise<void> => {
       const wasWaiting = this.#state !== 'unread'
       this.#state = await this.#read().catch((error: unknown) => {
-        context.log[wasWaiting ? 'info' : 'debug']({ error }, 'cannot learn the state of LINSTOR, so no restart waits for it')
+        env.log[wasWaiting ? 'info' : 'debug']({ error }, 'cannot learn the state of LINSTOR, so no restart waits for it')
         return 'over' as const
       })
       if (wasWaiting && this.#state !== 'lost') onChange()
     }
-    this.#poll = createPoll(update, { nowMs: context.clock.nowMs, everyMs: POLL_MS, onError: () => {} })
+    this.#poll = createPoll(update, { nowMs: env.nowMs, everyMs: POLL_MS, onError: () => {} })
     this.#poll.runIfDue()
   }
 
@@ -124,7 +125,7 @@ class ControllerRecovery {
   }
 
   async #read(): Promise<'lost' | ReadonlySet<string> | 'over'> {
-    const { client, signal } = this.#context
+    const { client, signal } = this.#env
     const { items: slices } = await client.list('/apis/discovery.k8s.io/v1/endpointslices', {
       labelSelector: `kubernetes.io/service-name=${SERVICE}`,
       project: (slice) => ({ namespace: textAt(slice, 'metadata', 'namespace'), urls: this.#urlsOf(slice) }),

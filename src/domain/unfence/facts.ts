@@ -1,9 +1,9 @@
-/** Reads the facts for the checks of an un-fence. */
+/** Reads the facts for the checks of an un-fence. All reads are direct, because a watch that lags could let a node return too early. */
 import type { NodeId } from '../../consensus/protocol/ids.ts'
 import type { KubeClient } from '../../lib/kubernetes/client.ts'
-import { isKubeError } from '../../lib/kubernetes/errors.ts'
-import { nodeView } from '../../lib/kubernetes/node.ts'
-import { podView, type PodView } from '../../lib/kubernetes/pod.ts'
+import { ignoring } from '../../lib/kubernetes/errors.ts'
+import { readNode } from '../../lib/kubernetes/node.ts'
+import { claimsOf, listPodsOn, type PodView } from '../../lib/kubernetes/pod.ts'
 import { leaseView, paths } from '../../lib/kubernetes/resources.ts'
 import {
   type PersistentVolumeView,
@@ -56,8 +56,8 @@ export async function readFacts(input: FactsInput, signal: AbortSignal): Promise
   const volumes = await client.list(paths.persistentVolumes, { project: persistentVolumeView, signal })
   const byClaim = volumesByClaim({ volumes: new Map(volumes.items.map((volume) => [volume.name, volume])) })
   const factsOf = async (node: NodeId): Promise<UnfenceFacts> => {
-    const view = await client.get(paths.node(node), { signal }).then(nodeView, undefinedIfGone)
-    const pods = await client.list(paths.pods, { project: podView, fieldSelector: `spec.nodeName=${node}`, signal })
+    const view = await readNode(client, node, { signal }).catch(ignoring('not-found'))
+    const pods = await listPodsOn(client, node, { signal })
     return {
       node,
       isThere: view !== undefined,
@@ -67,15 +67,10 @@ export async function readFacts(input: FactsInput, signal: AbortSignal): Promise
       report: input.agentReport(node),
       remediation: remediationTaints(view?.taints ?? []).map(taintText),
       flapping: flapping(node),
-      ...leftOn(node, pods.items, attachments.items, byClaim, stayingOf(fence)),
+      ...leftOn(node, pods, attachments.items, byClaim, stayingOf(fence)),
     }
   }
   return Promise.all(input.nodes.map(factsOf))
-}
-
-function undefinedIfGone(error: unknown): undefined {
-  if (isKubeError(error, 'not-found')) return undefined
-  throw error
 }
 
 /** Blocked and opted-out pods never left: the node is where they belong. */
@@ -102,9 +97,7 @@ function leftOn(
   const keptVolumes = new Set(
     pods
       .filter((pod) => !isOld(pod))
-      .flatMap((pod) =>
-        pod.volumes.flatMap((volume) => (volume.kind === 'claim' ? (byClaim.get(`${pod.namespace}/${volume.claim}`) ?? []) : [])),
-      )
+      .flatMap((pod) => claimsOf(pod).flatMap((claim) => byClaim.get(`${pod.namespace}/${claim}`) ?? []))
       .map(({ name }) => name),
   )
   return {
@@ -122,7 +115,7 @@ async function freshNodes(input: FactsInput, signal: AbortSignal): Promise<Reado
   const fresh = new Set<NodeId>()
   const startedMs = clock.nowMs()
   const look = async (node: NodeId): Promise<void> => {
-    const lease = await client.get(paths.lease(NODE_LEASE_NAMESPACE, node), { signal }).then(leaseView, undefinedIfGone)
+    const lease = await client.get(paths.lease(NODE_LEASE_NAMESPACE, node), { signal }).then(leaseView, ignoring('not-found'))
     if (lease === undefined) return
     const before = first.get(node) ?? renewedBefore?.(node)
     if (before === undefined || before === lease.renewTime) first.set(node, lease.renewTime)

@@ -2,8 +2,7 @@
 import { nodeId, type NodeId } from '../../consensus/protocol/ids.ts'
 import { memberOf, type Membership } from '../../consensus/protocol/membership.ts'
 import type { KubeClient } from '../../lib/kubernetes/client.ts'
-import { nodeView } from '../../lib/kubernetes/node.ts'
-import { paths } from '../../lib/kubernetes/resources.ts'
+import { listNodes } from '../../lib/kubernetes/node.ts'
 import type { Log } from '../../lib/observe/log.ts'
 import type { Clock } from '../../lib/time/clock.ts'
 import type { Env } from '../env.ts'
@@ -33,7 +32,7 @@ export async function takeAwayLeftovers(options: {
 }): Promise<void> {
   const { client, clock, membership, isClosingStorage, signal } = options
   const closed = closedIn(membership, isClosingStorage ? await ownNetworkFences(client, { signal }) : [])
-  const { items } = await client.list(paths.nodes, { project: nodeView, signal })
+  const items = await listNodes(client, { signal })
   const left = new Map<number, NodeId[]>()
   for (const view of items) {
     const { name, taints } = view

@@ -2,7 +2,7 @@
 import { type ClusterId, type Epoch, nodeId, type NodeId } from '../../consensus/protocol/ids.ts'
 import type { YesOrNo } from '../../consensus/protocol/reasons.ts'
 import type { CallOptions, KubeClient } from '../../lib/kubernetes/client.ts'
-import { isKubeError, isTransient, KubeError } from '../../lib/kubernetes/errors.ts'
+import { ignoring, isKubeError, isTransient, KubeError } from '../../lib/kubernetes/errors.ts'
 import { type EventRecorder, nodeSubject } from '../../lib/kubernetes/events.ts'
 import {
   type VirtualMachineInstanceView,
@@ -10,8 +10,7 @@ import {
   type VirtualMachineView,
   virtualMachineView,
 } from '../../lib/kubernetes/kubevirt.ts'
-import { textAt } from '../../lib/kubernetes/reading.ts'
-import { paths } from '../../lib/kubernetes/resources.ts'
+import { nameOf, paths } from '../../lib/kubernetes/resources.ts'
 import type { Clock } from '../../lib/time/clock.ts'
 import { isStartUnderWay } from '../failover/executor/execute-step.ts'
 import { refusalReason } from '../failover/executor/rbac.ts'
@@ -55,15 +54,15 @@ export interface UnfenceInput extends FactsInput {
 
 export type ChosenEpoch = YesOrNo<'isChosen', { readonly epoch: Epoch; readonly clusterId: ClusterId }>
 
-export type UnfenceEvent =
-  | { readonly kind: 'rejected'; readonly checks: readonly FailedCheck[]; readonly atMs: number }
-  | { readonly kind: 'epoch-chosen'; readonly epoch: Epoch; readonly atMs: number }
-  | { readonly kind: 'node-unfenced'; readonly node: NodeId; readonly atMs: number }
+export type UnfenceEvent = Readonly<
+  | { kind: 'epoch-chosen'; epoch: Epoch }
+  | { kind: 'node-unfenced'; node: NodeId }
   /** Until then nothing may be scheduled there. */
-  | { readonly kind: 'storage-closed'; readonly node: string; readonly reason: string; readonly atMs: number }
+  | { kind: 'storage-closed'; node: string; reason: string }
   /** A Manual VM that the fence had killed and nothing else brings back. */
-  | { readonly kind: 'vm-started'; readonly vm: string; readonly atMs: number }
-  | { readonly kind: 'api-unavailable'; readonly reason: string; readonly atMs: number }
+  | { kind: 'vm-started'; vm: string }
+  | { kind: 'api-unavailable'; reason: string }
+>
 
 export type UnfenceResult =
   | { readonly outcome: 'unfenced'; readonly epoch: Epoch; readonly overridden: readonly FailedCheck[] }
@@ -72,18 +71,16 @@ export type UnfenceResult =
   | { readonly outcome: 'stopped' }
 
 export async function unfence(input: UnfenceInput, signal: AbortSignal): Promise<UnfenceResult> {
-  const { clock, onProgress } = input
   const facts = await readFacts(input, signal)
   const verdict = checkUnfence(facts, input.isForced)
   if (!verdict.isAllowed) {
-    onProgress?.({ kind: 'rejected', checks: verdict.rejectedBy, atMs: clock.nowMs() })
     if (input.isRequested !== false) await writeRejection(input, verdict.rejectedBy)
     return { outcome: 'rejected', checks: verdict.rejectedBy }
   }
   if (signal.aborted) return { outcome: 'stopped' }
   const choice = await input.chooseEpoch(input.nodes)
   if (!choice.isChosen) return { outcome: 'not-chosen', reason: choice.reason }
-  onProgress?.({ kind: 'epoch-chosen', epoch: choice.epoch, atMs: clock.nowMs() })
+  input.onProgress?.({ kind: 'epoch-chosen', epoch: choice.epoch })
   const overridden = verdict.overridden.map((check) => ({ node: check.node, text: `${check.check}: ${check.reason}` }))
   const isDone = await finishUnfence({ ...input, epoch: choice.epoch, clusterId: choice.clusterId, overridden, signal })
   return isDone ? { outcome: 'unfenced', epoch: choice.epoch, overridden: verdict.overridden } : { outcome: 'stopped' }
@@ -123,7 +120,7 @@ export async function finishUnfence(
         try {
           await releaseNode(client, node, input, `by ${input.by} at ${at}, epoch ${input.epoch}`)
           left.delete(node)
-          onProgress?.({ kind: 'node-unfenced', node, atMs: clock.nowMs() })
+          onProgress?.({ kind: 'node-unfenced', node })
         } catch (error) {
           // A refusal must not delay the other nodes.
           refused.push(error)
@@ -136,12 +133,11 @@ export async function finishUnfence(
       }
       const fence = await readFence(client, fenceId(input.lastFence))
       const manual = unstartedManual(fence?.status.workloads ?? [], new Set<string>(input.nodes))
-      for (const vm of await startUnstartedManual(client, manual, { clock, signal, withinMs: KILL_REPORT_TIMEOUT_MS }))
-        onProgress?.({ kind: 'vm-started', vm, atMs: clock.nowMs() })
+      for (const vm of await startUnstartedManual(client, manual, clock, signal)) onProgress?.({ kind: 'vm-started', vm })
       return true
     } catch (error) {
       if (!(error instanceof KubeError) || !(isTransient(error) || error.code === 'conflict' || error.code === 'forbidden')) throw error
-      onProgress?.({ kind: 'api-unavailable', reason: refusalReason(error), atMs: clock.nowMs() })
+      onProgress?.({ kind: 'api-unavailable', reason: refusalReason(error) })
       await clock.sleep(Math.max(error.retryAfterMs ?? 0, backoffMs), signal)
       backoffMs = Math.min(10_000, backoffMs * 2)
     }
@@ -162,10 +158,10 @@ function createOpening(
     const closed = await openStorage(client, left, { epoch: lastFence, clusterId }, { signal })
     const isSlow = clock.nowMs() - beganAtMs >= SLOW_STORAGE_MS
     for (const [node, { reason, isStuck }] of closed) {
-      if (lastReasons.get(node) !== reason) onProgress?.({ kind: 'storage-closed', node, reason, atMs: clock.nowMs() })
+      if (lastReasons.get(node) !== reason) onProgress?.({ kind: 'storage-closed', node, reason })
       lastReasons.set(node, reason)
       if (!(isStuck || isSlow) || replies.get(node) === reason) continue
-      await writeReply(client, nodeId(node), `waits: ${reason}`, () => {}).catch(unlessGone)
+      await writeReply(client, nodeId(node), `waits: ${reason}`, () => {}).catch(ignoring('not-found'))
       replies.set(node, reason)
     }
     return closed
@@ -241,16 +237,16 @@ export function judgeUnstarted(
 
 const LOOK_EVERY_MS = 1_000
 
-/** @returns the names of those that were started. Gives up after `withinMs`: what has not failed by then was never killed. */
+/** @returns the names of those that were started. Gives up after `KILL_REPORT_TIMEOUT_MS`: what has not failed by then was never killed. */
 async function startUnstartedManual(
   client: KubeClient,
   left: readonly VmRecord[],
-  options: { readonly clock: Clock; readonly signal: AbortSignal; readonly withinMs: number },
+  clock: Clock,
+  signal: AbortSignal,
 ): Promise<readonly string[]> {
-  const { clock, signal, withinMs } = options
   const started: string[] = []
   let open = left
-  for (const untilMs = clock.nowMs() + withinMs; open.length > 0 && !signal.aborted && clock.nowMs() < untilMs; ) {
+  for (const untilMs = clock.nowMs() + KILL_REPORT_TIMEOUT_MS; open.length > 0 && !signal.aborted && clock.nowMs() < untilMs; ) {
     const later: VmRecord[] = []
     for (const workload of open) {
       const verdict = await judgeNow(client, workload, signal)
@@ -272,12 +268,10 @@ async function startUnstartedManual(
 
 async function judgeNow(client: KubeClient, workload: VmRecord, signal: AbortSignal): Promise<ReturnType<typeof judgeUnstarted>> {
   const { namespace, name } = workload
-  const absent = (error: unknown): undefined => {
-    if (isKubeError(error, 'not-found')) return undefined
-    throw error
-  }
-  const vm = await client.get(paths.virtualMachine(namespace, name), { signal }).then(virtualMachineView, absent)
-  const vmi = await client.get(paths.virtualMachineInstance(namespace, name), { signal }).then(virtualMachineInstanceView, absent)
+  const vm = await client.get(paths.virtualMachine(namespace, name), { signal }).then(virtualMachineView, ignoring('not-found'))
+  const vmi = await client
+    .get(paths.virtualMachineInstance(namespace, name), { signal })
+    .then(virtualMachineInstanceView, ignoring('not-found'))
   return judgeUnstarted(workload, vm, vmi)
 }
 
@@ -285,13 +279,8 @@ async function judgeNow(client: KubeClient, workload: VmRecord, signal: AbortSig
 
 /** Empty if CSI-Addons is not installed, or the agents lack the permission. */
 export async function ownNetworkFences(client: KubeClient, call: CallOptions): Promise<readonly NetworkFence[]> {
-  try {
-    const { items } = await client.list(NETWORK_FENCES, { project: networkFenceOf, labelSelector: MADE_BY_US, ...call })
-    return items.filter(({ ofNode }) => ofNode !== undefined)
-  } catch (error) {
-    if (isKubeError(error, 'not-found', 'forbidden')) return []
-    throw error
-  }
+  const listing = client.list(NETWORK_FENCES, { project: networkFenceOf, labelSelector: MADE_BY_US, ...call })
+  return (await listing.catch(ignoring('not-found', 'forbidden')))?.items.filter(({ ofNode }) => ofNode !== undefined) ?? []
 }
 
 export interface StillClosed {
@@ -321,13 +310,13 @@ export async function openStorage(
     const node = ofNode?.node ?? ''
     if (isTerminating || !nodes.has(node as NodeId) || !isOver(fence, lastFence)) continue
     if (isOpenAgain(fence)) {
-      await client.delete(`${NETWORK_FENCES}/${name}`, { uid, ...call }).catch(unlessGone)
+      await client.delete(`${NETWORK_FENCES}/${name}`, { uid, ...call }).catch(ignoring('not-found'))
       continue
     }
     if (wanted === 'Fenced')
       await client
         .patchMerge(`${NETWORK_FENCES}/${name}`, { metadata: { resourceVersion }, spec: { fenceState: 'Unfenced' } }, call)
-        .catch(unlessGone)
+        .catch(ignoring('not-found'))
     const hasFailed = result === 'Failed'
     const reason = `its storage still blocks it: NetworkFence ${name}${hasFailed ? `: ${message}` : ''}`
     closed.set(node, { reason, isStuck: hasFailed })
@@ -344,9 +333,8 @@ async function withoutClass(
   call: CallOptions,
 ): Promise<readonly (readonly [string, string])[]> {
   if (fences.length === 0) return []
-  const project = (object: unknown): string => textAt(object, 'metadata', 'name')
   // This only improves the message, so errors are ignored.
-  const classes = await client.list(NETWORK_FENCE_CLASSES, { project, ...call }).catch(() => undefined)
+  const classes = await client.list(NETWORK_FENCE_CLASSES, { project: nameOf, ...call }).catch(() => undefined)
   if (!classes) return []
   return fences
     .filter(({ fenceClass }) => !classes.items.includes(fenceClass))
@@ -354,8 +342,4 @@ async function withoutClass(
       ofNode?.node ?? '',
       `its storage still blocks it, and cannot be unblocked: NetworkFenceClass ${fenceClass} of NetworkFence ${name} is missing. Create it again (kubectl apply -f FILE), or unblock the node manually and run: kubectl delete --wait=false networkfence ${name}`,
     ])
-}
-
-function unlessGone(error: unknown): void {
-  if (!isKubeError(error, 'not-found')) throw error
 }

@@ -105,10 +105,7 @@ export class Unfencing {
       backoff: configuration.failover,
       isClosingStorage: isAnyClosed(configuration.networkFence.classes),
       events: this.#env.events,
-      onProgress: (event) => {
-        // A rejection is logged as the result.
-        if (event.kind !== 'rejected') log.info({ fence, ...event }, `un-fence of ${nodes.join(', ')}: ${event.kind}`)
-      },
+      onProgress: (event) => log.info({ fence, ...event, atMs: nowMs() }, `un-fence of ${nodes.join(', ')}: ${event.kind}`),
     }
     try {
       const result = await unfence(input, signal)

@@ -4,11 +4,9 @@
  */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { parseAllDocuments } from 'yaml'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { createLonghornVolumes } from '../../../src/domain/storage/longhorn/longhorn-volumes.ts'
-import { longhornChecks } from '../../../src/report/preflight/longhorn.ts'
-import { readAddOns } from '../../../src/report/preflight/read-cluster.ts'
+import { parseAllDocuments } from 'yaml'
+import { nodeId } from '../../../src/consensus/protocol/ids.ts'
 import { readFence } from '../../../src/domain/failover/fence/fence-object.ts'
 import {
   driverClientsIn,
@@ -17,12 +15,14 @@ import {
   networkFenceOf,
   newNetworkFence,
 } from '../../../src/domain/failover/fence/network-fence.ts'
+import { LonghornVolumes } from '../../../src/domain/storage/longhorn/longhorn-volumes.ts'
 import { openStorage } from '../../../src/domain/unfence/unfence.ts'
 import { createKubeClient, type KubeClient } from '../../../src/lib/kubernetes/client.ts'
-import { createLog } from '../../../src/lib/observe/log.ts'
-import { nodeId } from '../../../src/consensus/protocol/ids.ts'
+import { longhornChecks } from '../../../src/report/preflight/longhorn.ts'
+import { readAddOns } from '../../../src/report/preflight/read-cluster.ts'
 import { deployFolder } from '../../integration/deploy/manifests.ts'
 import type { ApiObject } from '../../support/api-client.ts'
+import { testEnv } from '../../support/env.ts'
 import { exampleFence } from '../../support/failover-examples.ts'
 import { findingsIn } from '../../support/preflight.ts'
 import { agent, first, heartbeat } from '../../support/protocol-states.ts'
@@ -120,7 +120,7 @@ describe.skipIf(definitions === undefined)('third-party custom resources', () =>
     const made = agent('a1')
     made.give({ kind: 'api', isReachable: true }, 0)
     for (const node of ['a2', ...(isHearing ? ['b1', 'b2'] : [])]) made.hear(node, heartbeat(first), 0)
-    return createLonghornVolumes({ client, state: () => made.state, nowMs: () => 0, log: createLog('fatal', 'a1') })
+    return new LonghornVolumes(testEnv({ client, state: () => made.state, nowMs: () => 0 }))
   }
 
   test('Longhorn: the state at the time of the loss decides, even for an agent that started later', async () => {
@@ -131,7 +131,7 @@ describe.skipIf(definitions === undefined)('third-party custom resources', () =>
     const fence = { apiVersion: 'roomfence.io/v1', kind: 'Fence', metadata: { name: id }, spec: { epoch, clusterId, nodes } }
     await controlPlane.client.create('/apis/roomfence.io/v1/fences', fence)
     const recorded = await until('what was known is in the Fence', 30_000, async () => {
-      before.forFence(exampleFence, client).keep()
+      before.forFence(exampleFence, client).onRecorded()
       return (await readFence(client, id))?.status.longhorn
     })
     expect(recorded.map(({ volume }) => volume).toSorted()).toEqual(Object.keys(courses).toSorted())
@@ -144,7 +144,7 @@ describe.skipIf(definitions === undefined)('third-party custom resources', () =>
     }
     const after = volumesSeenBy(false).forFence(exampleFence, client)
     for (const [volume, { data, reason }] of Object.entries(courses))
-      expect(await after.judge(volume), volume).toEqual({ data, reason: expect.stringContaining(reason) as string })
+      expect(await after.isDataCurrent(volume), volume).toEqual({ data, reason: expect.stringContaining(reason) as string })
   })
 
   test('Longhorn: a workstation finds a volume that is attached to two nodes, and one with a share manager', async () => {

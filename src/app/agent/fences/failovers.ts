@@ -45,7 +45,7 @@ export class Failovers {
   constructor(env: Env, ports: FailoverPorts) {
     this.#env = env
     this.#ports = ports
-    this.storages = ports.plugins.flatMap(({ storage }) => storage?.({ ...env, clock: env }) ?? [])
+    this.storages = ports.plugins.flatMap(({ storage }) => storage?.(env) ?? [])
     env.signal.addEventListener('abort', () => this.stopExcept(new Set()))
   }
 
@@ -70,7 +70,7 @@ export class Failovers {
 
   /** Why a network fence would fail. Undefined if no plug-in has read its storage yet. */
   storageProblems(): readonly string[] | undefined {
-    const lists = this.storages.map(({ problems }) => problems?.()).filter((list) => list !== undefined)
+    const lists = this.storages.map((storage) => storage.problems?.()).filter((list) => list !== undefined)
     return lists.length === 0 ? undefined : lists.flat()
   }
 
@@ -152,7 +152,7 @@ export class Failovers {
     const poke = (): void => failover.poke()
     // A second coordinator does no harm, and a pending save must not delay a call. So neither is checked.
     const client = guardedWrites(this.#env.client, () => hasPermit(state(), nowMs()) && !this.#mayBeOverruled(committed))
-    const answers = this.storages.map(({ drivers, forFence }) => ({ drivers, ...forFence(committed, client, poke) }))
+    const answers = this.storages.map((storage) => ({ drivers: storage.drivers, ...storage.forFence(committed, client, poke) }))
     const ask = <Question extends keyof StorageAnswers>(question: Question, driver: string): StorageAnswers[Question] | undefined =>
       answers.find((one) => one.drivers.includes(driver) && one[question] !== undefined)?.[question]
     const before = this.statuses.get(committed.epoch)

@@ -2,6 +2,7 @@
  * Predicts the failover of a room to its end. It asks the executor's own planner what is deleted and restarted, with the proofs that would
  * come, and asks the capacity count where the replacements would fit, in that order. Pure.
  */
+import { claimsOf } from '../../../lib/kubernetes/pod.ts'
 import { type Capacity, capacityAfterLoss, type Fit, fitText } from '../../scheduling/capacity.ts'
 import type { OperatorNeed, VmRecord } from '../fence/fence.ts'
 import { fullName } from '../fence/names.ts'
@@ -204,8 +205,8 @@ function restartOf(verdict: PodVerdict, fit: Fit | undefined, { input, early, pl
   if (kind === 'waiting') return unasked === undefined ? judged('unprotected', 'NoProof', reason) : ofStorage
   // A DRBD volume is released by itself. Any other for a single node is detached only when that node is out of service, which takes the
   // proofs of all its pods.
-  const isExclusive = pod.volumes
-    .flatMap((volume) => (volume.kind === 'claim' ? (byClaim.get(`${pod.namespace}/${volume.claim}`) ?? []) : []))
+  const isExclusive = claimsOf(pod)
+    .flatMap((claim) => byClaim.get(`${pod.namespace}/${claim}`) ?? [])
     .filter((volume) => isSingleNode(volume.accessModes) && !(input.mayReleaseVolumes && writePathOf(volume, input.config).kind === 'drbd'))
     .some(({ name }) => input.snapshot.volumeAttachments.some((one) => one.persistentVolume === name))
   const attachedFor = ({ status }: Plan): string =>

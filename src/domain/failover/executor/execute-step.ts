@@ -1,7 +1,7 @@
-/** Executes one step of a plan, and interprets the API server's answer. */
+/** Executes one step of a plan, and interprets the API server's answer. Nodes are read directly, because a write depends on them. */
 import type { KubeClient } from '../../../lib/kubernetes/client.ts'
-import { isKubeError } from '../../../lib/kubernetes/errors.ts'
-import { type NodeView, readNode } from '../../../lib/kubernetes/node.ts'
+import { ignoring, isKubeError } from '../../../lib/kubernetes/errors.ts'
+import { readNode } from '../../../lib/kubernetes/node.ts'
 import { paths } from '../../../lib/kubernetes/resources.ts'
 import type { Clock } from '../../../lib/time/clock.ts'
 import { EXCLUDE_LABEL, EXCLUDED_ANNOTATION, mayExclude, TOUCH_ANNOTATION } from '../fence/names.ts'
@@ -169,13 +169,8 @@ export async function taintNode(
   call: CallLimits,
 ): Promise<StepOutcome> {
   for (let attempt = 1; ; attempt++) {
-    let node: NodeView
-    try {
-      node = await readNode(client, name, call)
-    } catch (error) {
-      if (isKubeError(error, 'not-found')) return 'gone'
-      throw error
-    }
+    const node = await readNode(client, name, call).catch(ignoring('not-found'))
+    if (!node) return 'gone'
     const fencedBy = fencedEpoch(node.taints)
     if (fencedBy !== undefined && fencedBy > fence.epoch) throw new SupersededError(name, fencedBy)
     // The resource version makes this atomic: a concurrent un-fence causes a 409.

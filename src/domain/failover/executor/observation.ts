@@ -5,7 +5,7 @@ import { isKubeError, type KubeError } from '../../../lib/kubernetes/errors.ts'
 import { nodeView } from '../../../lib/kubernetes/node.ts'
 import { podView, unboundPodView } from '../../../lib/kubernetes/pod.ts'
 import { createSharing, listAt, textAt } from '../../../lib/kubernetes/reading.ts'
-import { type LeaseView, leaseView, paths } from '../../../lib/kubernetes/resources.ts'
+import { fullNameOf, type LeaseView, leaseView, paths } from '../../../lib/kubernetes/resources.ts'
 import { volumeAttachmentView } from '../../../lib/kubernetes/volumes.ts'
 import { startCollection, type WatchEnding } from '../../../lib/kubernetes/watch.ts'
 import { readWebhooks } from '../../../lib/kubernetes/webhooks.ts'
@@ -179,9 +179,7 @@ const TEMPLATES = `/apis/${SELF_REMEDIATION_GROUP}/v1alpha1/selfnoderemediationt
 
 /** The `namespace/name` of a template, if it deletes all pods of a node. */
 export const deletingTemplate = (template: unknown): string | undefined =>
-  textAt(template, 'spec', 'template', 'spec', 'remediationStrategy') === 'ResourceDeletion'
-    ? `${textAt(template, 'metadata', 'namespace')}/${textAt(template, 'metadata', 'name')}`
-    : undefined
+  textAt(template, 'spec', 'template', 'spec', 'remediationStrategy') === 'ResourceDeletion' ? fullNameOf(template) : undefined
 
 /** Undefined: it is not installed. Rejects with `KubeError`. */
 async function readMedik8s(client: KubeClient, call: CallOptions): Promise<Medik8s | undefined> {

@@ -1,7 +1,7 @@
 /** The `Fence` custom resource (`fences.roomfence.io`, cluster-scoped), read and written. */
 import { gunzipSync, gzipSync } from 'node:zlib'
 import type { CallOptions, KubeClient } from '../../../lib/kubernetes/client.ts'
-import { isKubeError } from '../../../lib/kubernetes/errors.ts'
+import { ignoring, isKubeError } from '../../../lib/kubernetes/errors.ts'
 import { textAt } from '../../../lib/kubernetes/reading.ts'
 import { nameOf, paths } from '../../../lib/kubernetes/resources.ts'
 import {
@@ -49,14 +49,8 @@ function fenceOf(object: unknown): Fence {
   }
 }
 
-export async function readFence(client: KubeClient, name: string, call: CallOptions = {}): Promise<Fence | undefined> {
-  try {
-    return fenceOf(await client.get(paths.fence(name), call))
-  } catch (error) {
-    if (isKubeError(error, 'not-found')) return undefined
-    throw error
-  }
-}
+export const readFence = async (client: KubeClient, name: string, call: CallOptions = {}): Promise<Fence | undefined> =>
+  client.get(paths.fence(name), call).then(fenceOf, ignoring('not-found'))
 
 export const readFences = async (client: KubeClient, call: CallOptions): Promise<readonly Fence[]> =>
   (await client.list(paths.fences, { project: fenceOf, ...call })).items

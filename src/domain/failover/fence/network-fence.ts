@@ -5,6 +5,7 @@
 import type { NodeId } from '../../../consensus/protocol/ids.ts'
 import type { YesOrNo } from '../../../consensus/protocol/reasons.ts'
 import { at, listAt, mapAt, textAt, texts } from '../../../lib/kubernetes/reading.ts'
+import { named } from '../../../lib/kubernetes/resources.ts'
 import { BESIDE_ANNOTATION, CLUSTER_ANNOTATION, FENCED_EPOCH_ANNOTATION, FENCED_NODE_ANNOTATION, fenceId } from './names.ts'
 import type { FencedIn } from './taints.ts'
 
@@ -19,37 +20,22 @@ export type FenceClasses = Readonly<Record<string, string>>
 /** Whether any storage is closed to fenced nodes, and so has to be opened again. */
 export const isAnyClosed = (classes: FenceClasses): boolean => Object.keys(classes).length > 0
 
-export interface NetworkFence {
-  readonly name: string
-  readonly uid: string
-  readonly resourceVersion: string
-  readonly isTerminating: boolean
-  readonly cidrs: readonly string[]
-  /** `spec.fenceState`, which defaults to `Fenced`. */
-  readonly wanted: string
-  readonly result: string
-  readonly message: string
-  readonly fenceClass: string
-  /** Undefined if roomfence did not create it. */
-  readonly ofNode: (FencedIn & { readonly node: string }) | undefined
-  /** The uids of foreign NetworkFences for the same addresses. */
-  readonly beside: readonly string[]
-}
+export type NetworkFence = Readonly<ReturnType<typeof networkFenceOf>>
 
-export function networkFenceOf(object: unknown): NetworkFence {
+export function networkFenceOf(object: unknown) {
   const annotations = mapAt(object, 'metadata', 'annotations')
   const { [FENCED_NODE_ANNOTATION]: node, [FENCED_EPOCH_ANNOTATION]: epoch, [CLUSTER_ANNOTATION]: clusterId } = annotations
   return {
-    name: textAt(object, 'metadata', 'name'),
-    uid: textAt(object, 'metadata', 'uid'),
-    resourceVersion: textAt(object, 'metadata', 'resourceVersion'),
+    ...named(object),
     isTerminating: at(object, 'metadata', 'deletionTimestamp') !== undefined,
     cidrs: texts(listAt(object, 'spec', 'cidrs')),
     wanted: textAt(object, 'spec', 'fenceState') || 'Fenced',
     result: textAt(object, 'status', 'result'),
     message: textAt(object, 'status', 'message'),
     fenceClass: textAt(object, 'spec', 'networkFenceClassName'),
+    /** Undefined if roomfence did not create it. */
     ofNode: node === undefined ? undefined : { node, epoch: Number(epoch), clusterId: clusterId as FencedIn['clusterId'] },
+    /** The uids of foreign NetworkFences for the same addresses. */
     beside: (annotations[BESIDE_ANNOTATION] ?? '').split(',').filter((uid) => uid !== ''),
   }
 }
@@ -149,7 +135,7 @@ interface Closing {
 
 export const MADE_BY_US = 'app.kubernetes.io/managed-by=roomfence'
 
-type Made = Pick<NetworkFence, 'name' | 'fenceClass' | 'cidrs' | 'ofNode' | 'beside'>
+type Made = Pick<NetworkFence, 'name' | 'fenceClass' | 'cidrs' | 'ofNode'> & { readonly beside: readonly string[] }
 
 const networkFence = ({ name, fenceClass, cidrs, ofNode, beside }: Made): object => ({
   apiVersion: VERSION,

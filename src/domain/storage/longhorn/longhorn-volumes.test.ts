@@ -1,9 +1,10 @@
 import { expect, it, vi } from 'vitest'
+import { testEnv } from '../../../../test/support/env.ts'
 import { exampleFence } from '../../../../test/support/failover-examples.ts'
 import { agent, first, heartbeat } from '../../../../test/support/protocol-states.ts'
 import type { KubeClient } from '../../../lib/kubernetes/client.ts'
 import { KubeError } from '../../../lib/kubernetes/errors.ts'
-import { createLonghornVolumes } from './longhorn-volumes.ts'
+import { LonghornVolumes } from './longhorn-volumes.ts'
 
 /** Two minutes of an agent whose API server answers so. */
 async function warningsOf(code: 'forbidden' | 'not-found'): Promise<readonly string[]> {
@@ -16,12 +17,14 @@ async function warningsOf(code: 'forbidden' | 'not-found'): Promise<readonly str
   const list = async (): Promise<never> => {
     throw new KubeError(code, text, { method: 'GET', path, status: 403, reason: '' })
   }
-  const volumes = createLonghornVolumes({
-    client: { list } as never,
-    state: () => made.state,
-    nowMs: () => atMs,
-    log: { warn: (_: object, line: string) => warnings.push(line), debug: () => undefined } as never,
-  })
+  const volumes = new LonghornVolumes(
+    testEnv({
+      client: { list } as never,
+      state: () => made.state,
+      nowMs: () => atMs,
+      log: { warn: (_: object, line: string) => warnings.push(line), debug: () => undefined } as never,
+    }),
+  )
   for (; atMs <= 120_000; atMs += 60_000) {
     volumes.review()
     await new Promise((resolve) => setImmediate(resolve))
@@ -73,7 +76,7 @@ const volumesOf = (client: KubeClient, hasSeen: boolean) => {
   made.give({ kind: 'api', isReachable: true }, 0)
   if (hasSeen) made.hear('b1', heartbeat(first), 0)
   const log = { warn: () => undefined, debug: () => undefined } as never
-  return createLonghornVolumes({ client, state: () => made.state, nowMs: () => 0, log })
+  return new LonghornVolumes(testEnv({ client, state: () => made.state, nowMs: () => 0, log }))
 }
 
 it('an agent that was started in the middle of a fence goes on with what the Fence says', async () => {
@@ -81,7 +84,7 @@ it('an agent that was started in the middle of a fence goes on with what the Fen
   const before = volumesOf(longhorn.client, true)
   before.review()
   await new Promise((resolve) => setImmediate(resolve))
-  before.forFence(exampleFence, longhorn.client).keep()
+  before.forFence(exampleFence, longhorn.client).onRecorded()
   await vi.waitFor(() => expect(longhorn.fences['fence-7']).toEqual({ longhorn: [atFence] }))
 
   // What its engine says by now is of a dead node, and this agent has seen nothing else.
@@ -89,11 +92,11 @@ it('an agent that was started in the middle of a fence goes on with what the Fen
   const after = volumesOf(longhorn.client, false)
   after.review()
   await new Promise((resolve) => setImmediate(resolve))
-  expect(await after.forFence(exampleFence, longhorn.client).judge('pvc-1')).toEqual({
+  expect(await after.forFence(exampleFence, longhorn.client).isDataCurrent('pvc-1')).toEqual({
     data: 'usable',
     reason: 'the replica on a1 was current',
   })
-  expect((await after.forFence({ ...exampleFence, id: 'fence-8' }, longhorn.client).judge('pvc-1')).data).toBe('unknown')
+  expect((await after.forFence({ ...exampleFence, id: 'fence-8' }, longhorn.client).isDataCurrent('pvc-1')).data).toBe('unknown')
 })
 
 it('what one agent does not know of a volume is added by the next', async () => {
@@ -103,6 +106,6 @@ it('what one agent does not know of a volume is added by the next', async () => 
   const volumes = volumesOf(longhorn.client, true)
   volumes.review()
   await new Promise((resolve) => setImmediate(resolve))
-  expect((await volumes.forFence(exampleFence, longhorn.client).judge('pvc-1')).data).toBe('usable')
+  expect((await volumes.forFence(exampleFence, longhorn.client).isDataCurrent('pvc-1')).data).toBe('usable')
   expect(longhorn.fences['fence-7']).toEqual({ longhorn: [other, atFence] })
 })

@@ -1,18 +1,17 @@
 /** Reads Longhorn's objects periodically, because replica modes are outdated after a loss. Two agents per room do this. Adapter shell. */
 import { isHeard } from '../../../consensus/protocol/contact.ts'
-import { type NodeId, nodeId } from '../../../consensus/protocol/ids.ts'
+import { nodeId } from '../../../consensus/protocol/ids.ts'
 import { memberOf } from '../../../consensus/protocol/membership.ts'
-import type { State } from '../../../consensus/protocol/state.ts'
 import type { KubeClient } from '../../../lib/kubernetes/client.ts'
 import { isKubeError } from '../../../lib/kubernetes/errors.ts'
 import { at, mapAt, textAt } from '../../../lib/kubernetes/reading.ts'
 import { paths } from '../../../lib/kubernetes/resources.ts'
-import type { Log } from '../../../lib/observe/log.ts'
 import { cachedFor, createPoll } from '../../../lib/time/poll.ts'
+import type { Env } from '../../env.ts'
 import { refusalReason } from '../../failover/executor/rbac.ts'
 import { readFence } from '../../failover/fence/fence-object.ts'
 import type { CommittedFence } from '../../failover/fence/fence.ts'
-import type { DataAnswer, Plugin } from '../../plugin.ts'
+import type { DataAnswer, Plugin, StorageSystem } from '../../plugin.ts'
 import { unknownData } from '../hook.ts'
 import { isReader } from '../readers.ts'
 import {
@@ -24,26 +23,6 @@ import {
   replicasAtFence,
   type SeenModes,
 } from './judge.ts'
-
-export interface LonghornOptions {
-  readonly client: KubeClient
-  readonly state: () => State
-  readonly nowMs: () => number
-  readonly log: Log
-}
-
-export interface LonghornVolumes {
-  readonly review: () => void
-  /** @param client writes only while this agent may */
-  readonly forFence: (committed: CommittedFence, client: KubeClient) => VolumesOfFence
-}
-
-interface VolumesOfFence {
-  /** Stores what is known in the Fence, before any pod is touched. */
-  readonly keep: () => void
-  /** For the data gate. */
-  readonly judge: (volume: string) => Promise<DataAnswer>
-}
 
 const LONGHORN_DRIVER = 'driver.longhorn.io'
 const ENGINES = '/apis/longhorn.io/v1beta2/engines'
@@ -75,66 +54,66 @@ const replicaOf = (object: unknown): LonghornReplica => ({
   healthyAt: textAt(object, 'spec', 'healthyAt'),
 })
 
-export const longhornPlugin: Plugin = {
-  storage: (context) => {
-    const { review, forFence } = createLonghornVolumes({ ...context, nowMs: () => context.clock.nowMs() })
-    return {
-      drivers: [LONGHORN_DRIVER],
-      review,
-      forFence: (fence, client) => {
-        const { keep, judge } = forFence(fence, client)
-        return { onRecorded: keep, isDataCurrent: judge }
-      },
-    }
-  },
-}
+export const longhornPlugin: Plugin = { storage: (env) => new LonghornVolumes(env) }
 
-export function createLonghornVolumes({ client, state, nowMs, log }: LonghornOptions): LonghornVolumes {
-  const seen: SeenModes = new Map()
-  let isLogged = false
-  const isAlive = (node: string): boolean => {
-    const { membership } = state().durable
-    const id: NodeId = nodeId(node)
-    return membership !== undefined && memberOf(membership, id)?.standing !== 'fenced' && isHeard(state(), id, nowMs())
+export class LonghornVolumes implements StorageSystem {
+  readonly drivers = [LONGHORN_DRIVER]
+  readonly #env: Env
+  readonly #seen: SeenModes = new Map()
+  readonly #poll
+  readonly #replicas
+  #isLogged = false
+
+  constructor(env: Env) {
+    const { client, nowMs } = env
+    this.#env = env
+    this.#poll = createPoll(async () => this.#read(), { nowMs, everyMs: READ_EVERY_MS, onError: (error) => this.#onError(error) })
+    this.#replicas = cachedFor(FRESH_MS, nowMs, async () => (await client.list(REPLICAS, { project: replicaOf })).items)
   }
-  const read = async (): Promise<void> => {
-    const { items } = await client.list(ENGINES, { project: engineOf })
-    const listed = await client.list(REPLICAS, { project: replicaOf })
-    noteModes(seen, items, (node) => node !== '' && isAlive(node), listed.items)
+
+  review(): void {
+    if (isReader(this.#env.state(), this.#env.nowMs())) this.#poll.runIfDue()
   }
-  const onError = (error: unknown): number => {
-    if (isKubeError(error, 'not-found')) return ABSENT_FOR_MS
-    if (isKubeError(error, 'forbidden') && !isLogged) {
-      isLogged = true
-      log.warn({ error }, `if Longhorn is installed, its workloads will not fail over: ${refusalReason(error)}`)
-    } else log.debug({ error }, "cannot read Longhorn's engines")
-    return READ_EVERY_MS
-  }
-  const poll = createPoll(read, { nowMs, everyMs: READ_EVERY_MS, onError })
-  const replicas = cachedFor(FRESH_MS, nowMs, async () => (await client.list(REPLICAS, { project: replicaOf })).items)
-  const forFence = ({ id, nodes }: CommittedFence, guarded: KubeClient): VolumesOfFence => {
-    const isLost = (node: string): boolean => nodes.some((one) => one === node) || !isAlive(node)
-    const keep = createKeeping(id, guarded, async () => replicasAtFence(await replicas(), seen, isLost))
+
+  forFence({ id, nodes }: CommittedFence, guarded: KubeClient) {
+    const isLost = (node: string): boolean => nodes.some((one) => one === node) || !this.#isAlive(node)
+    const keep = createKeeping(id, guarded, async () => replicasAtFence(await this.#replicas(), this.#seen, isLost))
     return {
-      keep: () => {
-        // No requests are made without Longhorn volumes.
-        if (seen.size > 0) keep().catch((error: unknown) => log.debug({ error }, "Longhorn's replicas are not in the Fence yet"))
+      /** Stores what is known in the Fence, before any pod is touched. No requests are made without Longhorn volumes. */
+      onRecorded: (): void => {
+        if (this.#seen.size > 0)
+          keep().catch((error: unknown) => this.#env.log.debug({ error }, "Longhorn's replicas are not in the Fence yet"))
       },
-      judge: async (volume) => {
+      isDataCurrent: async (volume: string): Promise<DataAnswer> => {
         try {
           const atFence = await keep()
-          return judgeVolume(volume, await replicas(), atFence, isLost)
+          return judgeVolume(volume, await this.#replicas(), atFence, isLost)
         } catch (error) {
           return unknownData(`its replicas cannot be read: ${error instanceof Error ? error.message : String(error)}`)
         }
       },
     }
   }
-  return {
-    review: () => {
-      if (isReader(state(), nowMs())) poll.runIfDue()
-    },
-    forFence,
+
+  #isAlive(node: string): boolean {
+    const [state, id] = [this.#env.state(), nodeId(node)]
+    const { membership } = state.durable
+    return membership !== undefined && memberOf(membership, id)?.standing !== 'fenced' && isHeard(state, id, this.#env.nowMs())
+  }
+
+  async #read(): Promise<void> {
+    const engines = await this.#env.client.list(ENGINES, { project: engineOf })
+    const replicas = await this.#env.client.list(REPLICAS, { project: replicaOf })
+    noteModes(this.#seen, engines.items, (node) => node !== '' && this.#isAlive(node), replicas.items)
+  }
+
+  #onError(error: unknown): number {
+    if (isKubeError(error, 'not-found')) return ABSENT_FOR_MS
+    if (isKubeError(error, 'forbidden') && !this.#isLogged) {
+      this.#isLogged = true
+      this.#env.log.warn({ error }, `if Longhorn is installed, its workloads will not fail over: ${refusalReason(error)}`)
+    } else this.#env.log.debug({ error }, "cannot read Longhorn's engines")
+    return READ_EVERY_MS
   }
 }
 

@@ -1,12 +1,12 @@
 /** What Rook does with NetworkFences of its own, on an API server of one list. */
 import { expect, it } from 'vitest'
+import { testEnv } from '../../../../test/support/env.ts'
 import { fencing, first } from '../../../../test/support/protocol-states.ts'
 import { nodeId } from '../../../consensus/protocol/ids.ts'
 import type { Membership } from '../../../consensus/protocol/membership.ts'
 import type { KubeClient } from '../../../lib/kubernetes/client.ts'
-import { createLog } from '../../../lib/observe/log.ts'
 import { judgeNetworkFence, latestOfOurs, networkFenceOf, newNetworkFence } from '../../failover/fence/network-fence.ts'
-import { createKeptClosed } from './closed-storage.ts'
+import { restoreBlocks } from './closed-storage.ts'
 
 interface Stored {
   readonly metadata: { readonly name: string; readonly uid?: string; readonly annotations?: object }
@@ -37,14 +37,8 @@ function createBed() {
       stored[at] = { ...before, metadata: { ...before.metadata, annotations: { ...before.metadata.annotations, ...metadata.annotations } } }
     },
   } as unknown as KubeClient
-  let atMs = 0
-  const clock = { nowMs: () => (atMs += 60_000), isoTime: () => '', sleep: async () => {} }
-  const review = createKeptClosed({ client, clock, log: createLog('fatal', 'test'), signal: new AbortController().signal })
   const looks = async (membership: Membership): Promise<void> => {
-    for (let looked = 0; looked < 3; looked++) {
-      review(membership)
-      await new Promise((resolve) => setImmediate(resolve))
-    }
+    for (let looked = 0; looked < 3; looked++) await restoreBlocks(membership, testEnv({ client }))
   }
   const all = () => stored.map(networkFenceOf)
   const isProved = (): readonly boolean[] => latestOfOurs(all()).map((one) => judgeNetworkFence(one, all()).isProved)

@@ -1,15 +1,15 @@
 /** When a storage that refuses a node proves something, on an API server of a few lists. */
 import { expect, it } from 'vitest'
+import { testEnv } from '../../../../test/support/env.ts'
 import { exampleFence } from '../../../../test/support/failover-examples.ts'
 import { agent, fencing, first } from '../../../../test/support/protocol-states.ts'
 import { nodeId } from '../../../consensus/protocol/ids.ts'
 import { defaultTimings } from '../../../consensus/protocol/timings.ts'
 import type { KubeClient } from '../../../lib/kubernetes/client.ts'
 import { paths } from '../../../lib/kubernetes/resources.ts'
-import { createLog } from '../../../lib/observe/log.ts'
 import { CSI_ADDONS_NODES, NETWORK_FENCE_CLASSES, NETWORK_FENCES, newNetworkFence } from '../../failover/fence/network-fence.ts'
 import { openStorage } from '../../unfence/unfence.ts'
-import { createClosedStorage } from './closed-storage.ts'
+import { ClosedStorage } from './closed-storage.ts'
 
 const DRIVER = 'rbd.csi.ceph.com'
 const b1 = nodeId('b1')
@@ -71,18 +71,11 @@ function createBed(volumeAttributes: object = { clusterID: 'one' }, netNamespace
   const sleep = async (ms: number): Promise<void> => {
     atMs += ms
   }
-  const clock = { nowMs: () => atMs, isoTime: () => '', sleep }
-  const closedStorage = createClosedStorage({
-    classes: { [DRIVER]: 'rbd' },
-    client,
-    clock,
-    state: () => state,
-    log: createLog('fatal', 'test'),
-    signal,
-  })
+  const configuration = { networkFence: { classes: { [DRIVER]: 'rbd' } } }
+  const closedStorage = new ClosedStorage(testEnv({ configuration, client, nowMs: () => atMs, sleep, state: () => state, signal }))
   /** What is said after so many looks that nothing changes any more. */
   const answer = async () => {
-    const isClosed = closedStorage.forFence(committed, client, () => {})
+    const { isBlocked: isClosed } = closedStorage.forFence(committed, client, () => {})
     for (let looks = 0; looks < 5; looks++) {
       isClosed(b1, DRIVER)
       await new Promise((resolve) => setImmediate(resolve))
@@ -92,7 +85,7 @@ function createBed(volumeAttributes: object = { clusterID: 'one' }, netNamespace
   /** How long after the look that found it closed it is a proof. */
   const residueMs = async () =>
     new Promise<number>((resolve) => {
-      const isClosed = closedStorage.forFence(committed, client, () => {
+      const { isBlocked: isClosed } = closedStorage.forFence(committed, client, () => {
         if (isClosed(b1, DRIVER).isProved) resolve(atMs - lookedAtMs)
       })
       isClosed(b1, DRIVER)
@@ -101,7 +94,7 @@ function createBed(volumeAttributes: object = { clusterID: 'one' }, netNamespace
   const unnamed = async () => {
     closedStorage.review(false)
     await new Promise((resolve) => setImmediate(resolve))
-    return closedStorage.unnamed()
+    return closedStorage.problems()
   }
   return { committed, client, fences, answer, residueMs, unnamed }
 }

@@ -6,14 +6,14 @@ import { type NodeId, nodeId } from '../../../consensus/protocol/ids.ts'
 import { fencedNodes, memberOf, type Membership } from '../../../consensus/protocol/membership.ts'
 import type { YesOrNo } from '../../../consensus/protocol/reasons.ts'
 import { hasPermit } from '../../../consensus/protocol/running.ts'
-import { proofTimesOf, type State } from '../../../consensus/protocol/state.ts'
+import { proofTimesOf } from '../../../consensus/protocol/state.ts'
 import { guardedWrites, type KubeClient } from '../../../lib/kubernetes/client.ts'
 import { isKubeError } from '../../../lib/kubernetes/errors.ts'
 import { mapAt, textAt } from '../../../lib/kubernetes/reading.ts'
-import { paths } from '../../../lib/kubernetes/resources.ts'
-import type { Log } from '../../../lib/observe/log.ts'
-import type { Clock } from '../../../lib/time/clock.ts'
+import { nameOf, namespaceOf, paths } from '../../../lib/kubernetes/resources.ts'
+import { volumeAttributes } from '../../../lib/kubernetes/volumes.ts'
 import { createPoll } from '../../../lib/time/poll.ts'
+import type { Env } from '../../env.ts'
 import { CEPH_CSI_CONFIGS, refusalReason } from '../../failover/executor/rbac.ts'
 import type { CommittedFence } from '../../failover/fence/fence.ts'
 import {
@@ -41,106 +41,101 @@ import {
   whyNotYet,
   withBeside,
 } from '../../failover/fence/network-fence.ts'
-import type { Plugin } from '../../plugin.ts'
+import type { Plugin, StorageSystem } from '../../plugin.ts'
 import { isReader } from '../readers.ts'
-
-export interface ClosedStorageOptions {
-  readonly classes: FenceClasses
-  readonly client: KubeClient
-  readonly clock: Clock
-  readonly state: () => State
-  readonly log: Log
-  readonly signal: AbortSignal
-}
-
-/** Whether the driver's storage blocks the node. The first call starts the blocking. */
-export type IsClosed = (node: NodeId, driver: string) => YesOrNo<'isProved'>
-
-export interface ClosedStorage {
-  /** @param isMine whether this agent is the coordinator */
-  readonly review: (isMine: boolean) => void
-  /** @param client writes only while this agent has a permit */
-  readonly forFence: (committed: CommittedFence, client: KubeClient, onChange: () => void) => IsClosed
-  /** Why some nodes could not be blocked. Undefined if this agent does not read the addresses. */
-  readonly unnamed: () => readonly string[] | undefined
-}
 
 const READ_EVERY_MS = 60_000
 const READ_VOLUMES_EVERY_MS = 600_000
+const RESTORE_EVERY_MS = 5_000
 const FIRST_RETRY_MS = 500
 const MAX_RETRY_MS = 10_000
 
-export const networkFencePlugin: Plugin = {
-  storage: (context) => {
-    const { classes } = context.configuration.networkFence
-    const { review, unnamed, forFence } = createClosedStorage({ ...context, classes })
-    return {
-      drivers: Object.keys(classes),
-      review,
-      problems: unnamed,
-      forFence: (...about) => ({ isBlocked: forFence(...about) }),
-    }
-  },
-}
+export const networkFencePlugin: Plugin = { storage: (env) => new ClosedStorage(env) }
 
-export function createClosedStorage(options: ClosedStorageOptions): ClosedStorage {
-  const { classes, client, clock, state, log } = options
-  const drivers = Object.keys(classes)
-  const known: KnownClients = new Map()
-  const keepClosed = createKeptClosed({ ...options, client: guardedWrites(client, () => hasPermit(state(), clock.nowMs())) })
-  let elsewhere: ReadonlyMap<string, string> = new Map()
-  let hasRead = false
-  let problem: string | undefined
-  const noteProblem = (text: string | undefined): void => {
-    if (text !== undefined && text !== problem) log.warn(text)
-    problem = text
-  }
-  const readClients = async (): Promise<void> => {
-    try {
-      noteClients(known, (await client.list(CSI_ADDONS_NODES, { project: driverClientsIn(classes) })).items)
-      hasRead = true
-      noteProblem(undefined)
-    } catch (error) {
-      const isLasting = isKubeError(error, 'not-found', 'forbidden')
-      if (isLasting)
-        noteProblem(`cannot read the addresses from which nodes use the storage of ${drivers.join(', ')}: ${refusalReason(error)}`)
+export class ClosedStorage implements StorageSystem {
+  readonly drivers: readonly string[]
+  readonly #env: Env
+  readonly #known: KnownClients = new Map()
+  readonly #restoring
+  readonly #polls
+  #elsewhere: ReadonlyMap<string, string> = new Map()
+  #hasRead = false
+  #problem: string | undefined
+
+  constructor(env: Env) {
+    const { client, configuration, state, nowMs, log } = env
+    const { classes } = configuration.networkFence
+    const guarded = guardedWrites(client, () => hasPermit(state(), nowMs()))
+    const onError = (error: unknown): number => {
+      log.debug({ error }, 'cannot check that the network fence covers all volumes')
+      return READ_EVERY_MS
     }
+    this.#env = env
+    this.drivers = Object.keys(classes)
+    this.#restoring = createPoll(async (membership: Membership) => restoreBlocks(membership, { ...env, client: guarded }), {
+      nowMs,
+      everyMs: RESTORE_EVERY_MS,
+      onError: (error) => log.debug({ error }, 'cannot check that the storage still blocks the fenced nodes'),
+    })
+    this.#polls = [
+      createPoll(async () => this.#readClients(), { nowMs, everyMs: READ_EVERY_MS, onError }),
+      // Volumes seldom change, and there may be thousands.
+      createPoll(async () => (this.#elsewhere = await volumesElsewhere(client, classes)), {
+        nowMs,
+        everyMs: READ_VOLUMES_EVERY_MS,
+        onError,
+      }),
+    ]
   }
-  const nowMs = (): number => clock.nowMs()
-  const onError = (error: unknown): number => {
-    log.debug({ error }, 'cannot check that the network fence covers all volumes')
-    return READ_EVERY_MS
+
+  review(isCoordinator: boolean): void {
+    const state = this.#env.state()
+    const { membership } = state.durable
+    if (this.drivers.length === 0) return
+    if (isCoordinator && membership && !state.brakes.isDryRun && fencedNodes(membership).length > 0) this.#restoring.runIfDue(membership)
+    if (isReader(state, this.#env.nowMs())) for (const poll of this.#polls) poll.runIfDue()
   }
-  const polls = [
-    createPoll(readClients, { nowMs, everyMs: READ_EVERY_MS, onError }),
-    // Volumes seldom change, and there may be thousands.
-    createPoll(async () => (elsewhere = await volumesElsewhere(client, classes)), { nowMs, everyMs: READ_VOLUMES_EVERY_MS, onError }),
-  ]
-  return {
-    review: (isMine) => {
-      const { membership } = state().durable
-      if (drivers.length === 0) return
-      if (isMine && membership && !state().brakes.isDryRun) keepClosed(membership)
-      if (isReader(state(), nowMs())) for (const poll of polls) poll.runIfDue()
-    },
-    forFence: (committed, guarded, onChange) => createClosing({ ...options, client: guarded, known, readClients, committed, onChange }),
-    unnamed: () => {
-      if (problem !== undefined) return [problem]
-      if (!hasRead) return drivers.length === 0 ? [] : undefined
-      const nodes = (state().durable.membership?.members ?? []).filter(({ standing }) => standing !== 'fenced')
-      return drivers.flatMap((driver) => {
-        const reason = elsewhere.get(driver)
-        if (reason !== undefined) return [reason]
-        return nodes.flatMap(({ node }) => {
-          const addresses = addressesOf(known, driver, node)
-          return addresses.isNamed ? [] : [addresses.reason]
-        })
+
+  forFence(committed: CommittedFence, client: KubeClient, onChange: () => void) {
+    const { classes } = this.#env.configuration.networkFence
+    const readClients = async (): Promise<void> => this.#readClients()
+    return { isBlocked: createClosing({ ...this.#env, client, classes, known: this.#known, readClients, committed, onChange }) }
+  }
+
+  problems(): readonly string[] | undefined {
+    if (this.#problem !== undefined) return [this.#problem]
+    if (!this.#hasRead) return this.drivers.length === 0 ? [] : undefined
+    const nodes = (this.#env.state().durable.membership?.members ?? []).filter(({ standing }) => standing !== 'fenced')
+    return this.drivers.flatMap((driver) => {
+      const reason = this.#elsewhere.get(driver)
+      if (reason !== undefined) return [reason]
+      return nodes.flatMap(({ node }) => {
+        const addresses = addressesOf(this.#known, driver, node)
+        return addresses.isNamed ? [] : [addresses.reason]
       })
-    },
+    })
+  }
+
+  async #readClients(): Promise<void> {
+    const { client, configuration, log } = this.#env
+    try {
+      noteClients(
+        this.#known,
+        (await client.list(CSI_ADDONS_NODES, { project: driverClientsIn(configuration.networkFence.classes) })).items,
+      )
+      this.#hasRead = true
+      this.#problem = undefined
+    } catch (error) {
+      if (!isKubeError(error, 'not-found', 'forbidden')) return
+      const text = `cannot read the addresses from which nodes use the storage of ${this.drivers.join(', ')}: ${refusalReason(error)}`
+      if (text !== this.#problem) log.warn(text)
+      this.#problem = text
+    }
   }
 }
 
-interface Closing extends ClosedStorageOptions {
+interface Closing extends Env {
+  readonly classes: FenceClasses
   readonly known: KnownClients
   readonly readClients: () => Promise<void>
   readonly committed: CommittedFence
@@ -156,8 +151,8 @@ interface Wanted {
 }
 
 /** Serves all questions with one list, and creates the missing objects. */
-function createClosing(closing: Closing): IsClosed {
-  const { clock, committed, onChange, signal, state } = closing
+function createClosing(closing: Closing): (node: NodeId, driver: string) => Answer {
+  const { sleep, committed, onChange, signal, state } = closing
   const wanted = new Map<string, Wanted>()
   let isAllClosed = false
   const readElsewhere = async (): Promise<ReadonlyMap<string, string>> => {
@@ -176,13 +171,13 @@ function createClosing(closing: Closing): IsClosed {
     const answers = await answersTo(asked, closing, readElsewhere)
     const isNew = asked.some(({ answer }, index) => !answer.isProved && answers[index]?.isProved === true)
     // A write that was under way when the storage closed may still arrive.
-    if (isNew) await clock.sleep(proofTimesOf(state()).ioResidueMs, signal)
+    if (isNew) await sleep(proofTimesOf(state()).ioResidueMs, signal)
     for (const [index, one] of asked.entries()) one.answer = answers[index] ?? one.answer
     const isChanged = closed().length !== before
     if (isChanged) onChange()
     againMs = isChanged ? FIRST_RETRY_MS : Math.min(MAX_RETRY_MS, 2 * againMs)
     // NetworkFences are polled, not watched.
-    await clock.sleep(closed().length === wanted.size ? MAX_RETRY_MS : againMs, signal)
+    await sleep(closed().length === wanted.size ? MAX_RETRY_MS : againMs, signal)
     isUnderWay = false
     if (closed().length < wanted.size) onChange()
   }
@@ -261,29 +256,6 @@ async function close(
 
 // Restores a block that a foreign NetworkFence has lifted, as Rook up to 1.15 does. This continues until the un-fence.
 
-export interface KeptClosedOptions {
-  /** Writes only while this agent has a permit. */
-  readonly client: KubeClient
-  readonly clock: Clock
-  readonly log: Log
-  readonly signal: AbortSignal
-}
-
-const EVERY_MS = 5_000
-
-/** @returns a function that the coordinator calls several times a second. */
-export function createKeptClosed(options: KeptClosedOptions): (membership: Membership) => void {
-  const { clock, log } = options
-  const poll = createPoll(restoreBlocks, {
-    nowMs: () => clock.nowMs(),
-    everyMs: EVERY_MS,
-    onError: (error) => log.debug({ error }, 'cannot check that the storage still blocks the fenced nodes'),
-  })
-  return (membership) => {
-    if (fencedNodes(membership).length > 0) poll.runIfDue(membership, options)
-  }
-}
-
 /** Its un-fence has not begun. */
 function isOfNow({ ofNode, wanted, isTerminating }: NetworkFence, membership: Membership): boolean {
   const member = ofNode && memberOf(membership, nodeId(ofNode.node))
@@ -291,7 +263,7 @@ function isOfNow({ ofNode, wanted, isTerminating }: NetworkFence, membership: Me
   return isFenced && wanted === 'Fenced' && !isTerminating
 }
 
-async function restoreBlocks(membership: Membership, { client, log, signal }: KeptClosedOptions): Promise<void> {
+export async function restoreBlocks(membership: Membership, { client, log, signal }: Env): Promise<void> {
   const { items: all } = await client.list(NETWORK_FENCES, { project: networkFenceOf, signal })
   for (const fence of latestOfOurs(all).filter((one) => isOfNow(one, membership))) {
     const uids = newBeside(fence, all)
@@ -309,10 +281,7 @@ async function restoreBlocks(membership: Membership, { client, log, signal }: Ke
 /** @returns by driver, why closing it proves nothing. Rejects with `KubeError`. */
 async function volumesElsewhere(client: KubeClient, classes: FenceClasses): Promise<ReadonlyMap<string, string>> {
   const { items } = await client.list(NETWORK_FENCE_CLASSES, {
-    project: (object): readonly [string, Readonly<Record<string, string>>] => [
-      textAt(object, 'metadata', 'name'),
-      mapAt(object, 'spec', 'parameters'),
-    ],
+    project: (object) => [nameOf(object), mapAt(object, 'spec', 'parameters')] as const,
   })
   const parameters = new Map(items)
   const reasons = new Map<string, string>()
@@ -322,12 +291,9 @@ async function volumesElsewhere(client: KubeClient, classes: FenceClasses): Prom
     project: (object) => {
       const driver = textAt(object, 'spec', 'csi', 'driver')
       const ofClass = Object.hasOwn(classes, driver) ? parameters.get(classes[driver] ?? '') : undefined
-      const other = ofClass && otherStorage(ofClass, mapAt(object, 'spec', 'csi', 'volumeAttributes'))
+      const other = ofClass && otherStorage(ofClass, volumeAttributes(object))
       if (other !== undefined)
-        reasons.set(
-          driver,
-          `NetworkFenceClass ${classes[driver]} does not cover all volumes of ${driver}: ${textAt(object, 'metadata', 'name')} has ${other}`,
-        )
+        reasons.set(driver, `NetworkFenceClass ${classes[driver]} does not cover all volumes of ${driver}: ${nameOf(object)} has ${other}`)
       return undefined
     },
   })
@@ -350,8 +316,7 @@ async function cephNamespaceProblem(client: KubeClient): Promise<string | undefi
     for (const name of CEPH_CSI_CONFIGS) {
       const { items } = await client.list('/api/v1/configmaps', {
         fieldSelector: `metadata.name=${name}`,
-        project: (map) =>
-          Object.values(mapAt(map, 'data')).some((text) => SETS_NAMESPACE.test(text)) ? textAt(map, 'metadata', 'namespace') : undefined,
+        project: (map) => (Object.values(mapAt(map, 'data')).some((text) => SETS_NAMESPACE.test(text)) ? namespaceOf(map) : undefined),
       })
       if (items.length > 0)
         return `ConfigMap ${items[0]}/${name} sets netNamespaceFilePath, so nodes may write from addresses that are not blocked`
