@@ -19,3 +19,5 @@ export const problemKey = ({ code, subject = [] }: Pick<Problem, 'code' | 'subje
 
 /** The one-line form, for logs, errors and replies. */
 export const formatAdvice = ({ reason, next }: Advice): string => `${reason}; next: ${next}`
+
+export const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error))

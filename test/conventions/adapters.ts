@@ -7,8 +7,6 @@ export const adapters: readonly string[] = [
   'src/app/agent/guard/workload-facts.ts',
   'src/app/boot-guard/boot-guard.ts',
   'src/app/agent/guard/reset.ts',
-  'src/app/agent/guard/serving-pods.ts',
-  'src/app/agent/guard/watchdog.ts',
   'src/app/agent/journal/log-file.ts',
   'src/app/agent/requests/client.ts',
   'src/domain/containment/watch-folders.ts',

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs'
 import { Command } from 'commander'
 import { expect, it } from 'vitest'
 import { handleRequest } from '../../src/app/agent/requests/control.ts'
-import { createOpenRequests } from '../../src/app/agent/requests/open-requests.ts'
+import { OpenRequests } from '../../src/app/agent/requests/open-requests.ts'
 import { replyText } from '../../src/app/agent/requests/request.ts'
 import { addRequestCommands } from '../../src/app/cli/requests.ts'
 import { createLog } from '../../src/lib/observe/log.ts'
@@ -56,8 +56,8 @@ function printed(world: World, name: string, id?: string): string {
 /** @returns the outcome, or the last reply if there is none */
 async function typeOn(world: World, name: string, line: string): Promise<string> {
   const agent = agentOn(world, name)
-  const parts = { ...agent, reported: agent.runtime.reported, log: createLog('fatal', name) }
-  const options = { ...parts, open: createOpenRequests(parts as never) }
+  const parts = { ...agent, storage: agent.runtime, reported: agent.runtime.reported, configuration: {}, log: createLog('fatal', name) }
+  const options = { ...parts, open: new OpenRequests(parts as never) }
   let answer = ''
   const program = new Command().exitOverride()
   addRequestCommands(program, async ({ request }) => {

@@ -18,7 +18,7 @@ import type { FenceEvidence } from '../../domain/failover/fence/fence.ts'
 import { ClusterCache } from '../../lib/kubernetes/cache.ts'
 import { EventRecorder } from '../../lib/kubernetes/events.ts'
 import { Coordinator, type CoordinatorPorts } from './fences/coordinator.ts'
-import type { Guard, GuardOptions } from './guard/guard.ts'
+import type { Guard, GuardPeers } from './guard/guard.ts'
 import { keepPodsAway } from './guard/own-pods.ts'
 import { Loop, type LoopPorts } from './loop.ts'
 
@@ -48,9 +48,6 @@ export type StorageEvents = Pick<StorageOptions, 'onEvidence' | 'onChange' | 'on
 
 /** What the agent itself needs of a `Guard`. */
 export type AgentGuard = Pick<Guard, 'contain' | 'limitPets' | 'reboot' | 'review' | 'pauseVolumeUsers'>
-
-/** What a guard needs of the other parts. */
-export type GuardPeers = Pick<Storage, 'drbd' | 'distrustReplicas' | 'pausedVolumes'> & Pick<GuardOptions, 'reports' | 'elseSecuredUntilMs'>
 
 export interface Ports<G extends AgentGuard> extends ProtocolPorts, Omit<CoordinatorPorts, 'send' | 'storageFacts' | 'reported'> {
   readonly env: Omit<Env, 'state' | 'feed' | 'cluster' | 'events'>

@@ -7,39 +7,39 @@ import { type KeyRing, openKeyRing } from '../../consensus/wire/keys.ts'
 import { createHttpWitness } from '../../consensus/witness/http-client.ts'
 import type { WitnessClient } from '../../consensus/witness/register.ts'
 import type { Configuration } from '../../domain/config/schema.ts'
+import type { Env } from '../../domain/env.ts'
 import { createKubeClient, type KubeClient } from '../../lib/kubernetes/client.ts'
 import { type Credentials, kubeconfigCredentials, noCredentials, serviceAccountCredentials } from '../../lib/kubernetes/credentials.ts'
 import type { Log } from '../../lib/observe/log.ts'
-import type { Metrics } from '../../lib/observe/metrics.ts'
 import { nowMs } from '../../lib/time/clock.ts'
-import { createOperatorWork, type KeptLog, type OperatorWork } from './journal/log-file.ts'
+import { type LogFile, OperatorWork } from './journal/log-file.ts'
 import type { Recorder } from './journal/recorder.ts'
-import { advertised, createNetwork, type Network } from './peers/network.ts'
+import { advertised, Network } from './peers/network.ts'
 import type { ConfigurationSource } from './state/configuration-source.ts'
 import { learnOwnRoom } from './state/membership-source.ts'
-import { createSaves, type OpenState, type Saves } from './state/store.ts'
+import { type OpenState, Saves } from './state/store.ts'
 
-export interface AgentContext {
-  readonly configuration: Configuration
+/** What exists before this node's room is known. */
+interface GivenResources extends Pick<Env, 'configuration' | 'client' | 'log' | 'metrics'> {
   readonly source: ConfigurationSource
   /** This is the host agent, not that of the node's pod. */
   readonly isOnHost: boolean
-  readonly self: Self
   readonly opened: OpenState
-  readonly client: KubeClient
   /** Unlike `client`, it also shows the Fences of other installations. */
   readonly plainClient: KubeClient
+  readonly logFile: LogFile
+  readonly recorder: Recorder
+}
+
+export interface AgentContext extends GivenResources {
+  readonly self: Self
   readonly saves: Saves
   readonly keyRing: KeyRing
   readonly network: Network
   /** Undefined if none is configured. */
   readonly witness: WitnessClient | undefined
   readonly stopping: AbortController
-  readonly log: Log
-  readonly keptLog: KeptLog
-  readonly recorder: Recorder
   readonly operatorWork: OperatorWork
-  readonly metrics: Metrics
 }
 
 interface ClientOptions extends Pick<AgentContext, 'metrics' | 'isOnHost'> {
@@ -68,32 +68,23 @@ function openKeys({ keys: { file, previousFile }, stateDirectory }: Configuratio
 }
 
 /** Waits until this node's room is known. */
-export async function createAgentContext(
-  given: Pick<
-    AgentContext,
-    'configuration' | 'source' | 'isOnHost' | 'opened' | 'client' | 'plainClient' | 'log' | 'keptLog' | 'recorder' | 'metrics'
-  > & {
-    readonly boot: Self['bootId']
-  },
-): Promise<AgentContext> {
-  const { configuration, opened, client, boot, log, metrics } = given
+export async function createAgentContext(given: GivenResources, boot: Self['bootId']): Promise<AgentContext> {
+  const { configuration, opened, log, metrics } = given
   const node = nodeId(configuration.node)
   const incarnation = opened.own
-  const room = await learnOwnRoom(opened.durable, { client, node, roomLabel: configuration.cluster.roomLabel, log })
+  const room = await learnOwnRoom(opened.durable, given)
   const keyRing = openKeys(configuration, log)
-  const network = await createNetwork({ configuration, node, incarnation, keys: keyRing, metrics, log })
+  const network = await Network.open(given, incarnation, keyRing)
   const addressFile = `${configuration.stateDirectory}/witness-address.json`
   const witness =
     configuration.witness.kind === 'http'
       ? createHttpWitness({ ...configuration.witness, addressFile, reader: { node, incarnation } })
       : undefined
   const self = { node, room, incarnation, bootId: boot, addresses: advertised(configuration) }
-  const operatorWork = createOperatorWork(await given.keptLog.read())
-  const saves = createSaves({ write: async (durable) => opened.store.save({ incarnation, durable }), nowMs, log, metrics })
+  const operatorWork = new OperatorWork(await given.logFile.read())
+  const saves = new Saves({ nowMs, log, metrics }, async (durable) => opened.store.save({ incarnation, durable }))
   return { ...given, saves, self, keyRing, network, witness, operatorWork, stopping: new AbortController() }
 }
-
-// Chooses the API servers that an agent uses when each room has its own. Pure.
 
 export interface AgentPlace {
   /** Undefined until it is known, like the membership. */

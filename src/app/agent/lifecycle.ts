@@ -4,34 +4,24 @@ import type { NodeId } from '../../consensus/protocol/ids.ts'
 import type { Message } from '../../consensus/protocol/messages.ts'
 import { isReliable, mayCloseWatchdog, mayPetUntilMs } from '../../consensus/protocol/running.ts'
 import { awaitedReturns, isFenceExpected, RETURN_TIMEOUT_MS, SHUTDOWN_TIMEOUT_MS } from '../../consensus/protocol/shutdown.ts'
-import { type Input, isOut, type State } from '../../consensus/protocol/state.ts'
+import { isOut } from '../../consensus/protocol/state.ts'
 import { statementOf } from '../../consensus/protocol/step.ts'
 import type { Datastore } from '../../domain/datastore/runtime/datastore.ts'
 import type { Storage } from '../../domain/drbd/runtime/storage.ts'
-import type { Log } from '../../lib/observe/log.ts'
+import type { Env } from '../../domain/env.ts'
+import type { HostShutdown } from './guard/host-shutdown.ts'
 
 // The order of an agent's exit, up to its last statement.
 
-export interface ExitContext {
-  readonly state: () => State
-  readonly feed: (input: Input) => void
+export interface ExitContext extends Pick<Env, 'state' | 'feed' | 'nowMs' | 'sleep' | 'log'> {
   readonly send: (to: NodeId, message: Message) => void
-  readonly nowMs: () => number
-  readonly sleep: (ms: number) => Promise<void>
-  /** See `Guard`. */
-  readonly guard: {
-    readonly openVolumes: () => readonly unknown[]
-    readonly restartGuests: () => Promise<void>
-    readonly leave: (withinMs: number) => Promise<boolean>
-    readonly untilVolumesReleased: () => Promise<boolean>
-  }
+  readonly guard: { readonly pods: { readonly openVolumes: readonly unknown[] }; leave(timeoutMs: number): Promise<boolean> }
   readonly storage: Pick<Storage, 'leave'>
   readonly datastore: Pick<Datastore, 'isHandedOver'> | undefined
   /** Leaves the keys for the next agent. */
   readonly handOverKeys: () => void
   /** How long a host's shutdown waits in total, for returning nodes, and for this node's fence. */
   readonly shutdownTimeouts?: typeof SHUTDOWN_TIMEOUTS
-  readonly log: Log
 }
 
 const POLL_MS = 100
@@ -39,21 +29,23 @@ const LEAVE_TIMEOUT_MS = 10_000
 const SAVE_TIMEOUT_MS = 5_000
 export const SHUTDOWN_TIMEOUTS = { totalMs: SHUTDOWN_TIMEOUT_MS, returnMs: RETURN_TIMEOUT_MS, fenceMs: 10_000 }
 
-/** @returns whether no watchdog is left armed. */
-export async function exitInOrder(context: ExitContext, isWithHost: boolean): Promise<boolean> {
+type Shutdown = Pick<HostShutdown, 'restartGuests' | 'untilVolumesReleased'>
+
+/** @param shutdown only if the host stops too @returns whether no watchdog is left armed */
+export async function exitInOrder(context: ExitContext, shutdown: Shutdown | undefined): Promise<boolean> {
   const { state, feed, nowMs, sleep, guard, log } = context
-  log.info(isWithHost ? 'stopping with the host: the workloads are killed, and the others fence this node' : 'stopping: the node runs on')
-  const wasHoldingVolumes = guard.openVolumes().length > 0
-  if (isWithHost) await leaveWithHost(context)
+  log.info(shutdown ? 'stopping with the host: the workloads are killed, and the others fence this node' : 'stopping: the node runs on')
+  const wasHoldingVolumes = guard.pods.openVolumes.length > 0
+  if (shutdown) await leaveWithHost(context, shutdown)
   else feed({ kind: 'leaving', isHostStopping: false })
   const isLeft = await guard.leave(LEAVE_TIMEOUT_MS)
   // Only with a closed watchdog, because nothing pets it any more.
-  if (isWithHost && isLeft && wasHoldingVolumes && isOut(state()) && !(await guard.untilVolumesReleased()))
+  if (shutdown && isLeft && wasHoldingVolumes && isOut(state()) && !(await shutdown.untilVolumesReleased()))
     log.warn('the kubelet still reports volumes in use, so the failover may wait until this Node is NotReady')
   // The announcement of the exit waits for the disk like any message. Without it, the peers would take this node for dead.
   const savedByMs = nowMs() + (isLeft ? SAVE_TIMEOUT_MS : 0)
   while (state().disk.unsent.length > 0 && nowMs() < savedByMs) await sleep(POLL_MS)
-  if (!isWithHost) context.handOverKeys()
+  if (!shutdown) context.handOverKeys()
   const statement = statementOf(state(), nowMs())
   if (isReliable(state()))
     for (const { node } of state().durable.membership?.members ?? [])
@@ -62,7 +54,8 @@ export async function exitInOrder(context: ExitContext, isWithHost: boolean): Pr
 }
 
 /** The fence may need this node's own vote, so the agent stays until it is chosen. */
-async function leaveWithHost({ state, feed, nowMs, sleep, storage, datastore, guard, log, shutdownTimeouts }: ExitContext): Promise<void> {
+async function leaveWithHost(context: ExitContext, shutdown: Shutdown): Promise<void> {
+  const { state, feed, nowMs, sleep, storage, datastore, guard, log, shutdownTimeouts } = context
   const { totalMs, returnMs, fenceMs } = shutdownTimeouts ?? SHUTDOWN_TIMEOUTS
   const waitUntil = async (isDone: () => boolean, untilMs: number): Promise<void> => {
     while (!isDone() && nowMs() < untilMs) await sleep(POLL_MS)
@@ -74,10 +67,10 @@ async function leaveWithHost({ state, feed, nowMs, sleep, storage, datastore, gu
   await waitUntil(() => awaitedReturns(state(), nowMs()).length === 0, startedAtMs + returnMs)
   feed({ kind: 'leaving', isHostStopping: true })
   // The kubelet needs time to unmount.
-  const untilMs = Math.min(lastMs, nowMs() + fenceMs * (guard.openVolumes().length > 0 ? 2 : 1))
+  const untilMs = Math.min(lastMs, nowMs() + fenceMs * (guard.pods.openVolumes.length > 0 ? 2 : 1))
   const hasKilled = (): boolean => isOut(state()) || hasConsented(state())
   await waitUntil(hasKilled, untilMs)
-  const restarted = hasKilled() ? guard.restartGuests() : undefined
+  const restarted = hasKilled() ? shutdown.restartGuests() : undefined
   // No further epoch can be chosen until a majority of the previous votes has announced this one, and that may need this node.
   const hasAnnouncedFence = (): boolean => isOut(state()) && state().process.heartbeatAtMs > -Infinity
   const isOver = (): boolean => hasAnnouncedFence() || (nowMs() >= untilMs && !isFenceExpected(state(), nowMs()))
@@ -91,9 +84,7 @@ async function leaveWithHost({ state, feed, nowMs, sleep, storage, datastore, gu
 
 // When the watchdog is opened, stated and closed.
 
-export interface WatchdogContext {
-  readonly state: () => State
-  readonly nowMs: () => number
+export interface WatchdogContext extends Pick<Env, 'state' | 'nowMs'> {
   /** When containment and the datastore were last verified. */
   readonly verifiedAtMs: () => number
 }
@@ -113,10 +104,7 @@ export const mayOpenWatchdog = (context: WatchdogContext): boolean => !context.s
 export const mayStateWatchdog = (context: WatchdogContext): boolean => mayPetNow(context)
 
 /** Waits until a majority has acked the withdrawal of the watchdog. @returns whether it may be closed. */
-export async function awaitWithdrawal(
-  { state, nowMs, sleep }: Pick<WatchdogContext, 'state' | 'nowMs'> & { readonly sleep: (ms: number) => Promise<void> },
-  withinMs: number,
-): Promise<boolean> {
+export async function awaitWithdrawal({ state, nowMs, sleep }: Pick<Env, 'state' | 'nowMs' | 'sleep'>, withinMs: number): Promise<boolean> {
   const untilMs = nowMs() + withinMs
   while (nowMs() < untilMs && !mayCloseWatchdog(state())) await sleep(CLOSE_POLL_MS)
   return mayCloseWatchdog(state())

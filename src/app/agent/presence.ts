@@ -1,50 +1,23 @@
-/** What this agent tells the cluster about itself through its Node: that it has started, has exited, or is inert. Adapter shell. */
+/** What this agent tells the cluster about itself through its Node: that it has exited, or is inert. Adapter shell. */
 import pRetry from 'p-retry'
 import { nodeId } from '../../consensus/protocol/ids.ts'
-import type { State } from '../../consensus/protocol/state.ts'
 import { UNKNOWN_NODE } from '../../domain/config/last-valid.ts'
 import type { Configuration } from '../../domain/config/schema.ts'
 import { fullVersion } from '../../domain/config/version.ts'
 import type { Env } from '../../domain/env.ts'
 import type { Log } from '../../lib/observe/log.ts'
 import type { Metrics } from '../../lib/observe/metrics.ts'
-import { nowMs, sleep, wallMs } from '../../lib/time/clock.ts'
-import type { AgentFacts } from '../../report/conditions/agent-facts.ts'
-import { failingHere } from '../../report/conditions/catalogue.ts'
-import { bootGuardMismatch } from '../boot-guard/host-files.ts'
-import { type AgentContext, createClient } from './context.ts'
-import { identityOf, introduceAgent } from './genesis/introduce.ts'
+import { sleep } from '../../lib/time/clock.ts'
+import { createClient } from './context.ts'
+import { identityOf } from './genesis/introduce.ts'
 import { type InertReason, runInert, type RunningAgent } from './guard/inert.ts'
 import { publishIdentity, withdrawExit } from './state/membership-source.ts'
 
 const API_TIMEOUT_MS = 3_000
 
-export const announceStart = async (
-  { client, configuration, self, network, stopping, log }: AgentContext,
-  env: Env,
-  known: () => AgentFacts,
-): Promise<void> =>
-  introduceAgent({
-    ...env,
-    client,
-    self,
-    version: fullVersion(),
-    wallMs,
-    namespace: configuration.cluster.namespace,
-    leftoverBootGuard: bootGuardMismatch(configuration, process.argv[1] ?? ''),
-    introduce: network.introduce,
-    arrivedAtMs: network.arrivedAtMs,
-    send: (to, message) => network.transport.send(to, message),
-    failing: () => failingHere(known()),
-    nowMs,
-    sleep,
-    signal: stopping.signal,
-    log,
-  })
-
 /** For an agent that leaves its workloads running. From now on, the kubelet's Lease protects this node from a fence. */
-export async function announceExit({ client, self, log }: AgentContext, state: State): Promise<void> {
-  const writing = publishIdentity(client, self.node, identityOf(state, fullVersion(), true)).then(
+export async function announceExit({ client, state, log }: Env): Promise<void> {
+  const writing = publishIdentity(client, state().self.node, identityOf(state(), fullVersion(), true)).then(
     () => true,
     () => false,
   )

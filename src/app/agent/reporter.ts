@@ -107,10 +107,10 @@ export class Reporter {
       ...this.report.facts(),
       reported: storage.reported,
       blindness: guard.blindness(),
-      openVolumes: [...new Set(guard.openVolumes().map(({ name }) => name))],
+      openVolumes: [...new Set(guard.pods.openVolumes.map(({ name }) => name))],
       host: this.#host,
-      isArmed: guard.isArmed(),
-      watchdog: guard.watchdogFacts(),
+      isArmed: guard.watchdog.isArmed(),
+      watchdog: guard.watchdog.facts(),
       clockStep: this.#clockSteps.last,
       api: this.#probe.current(),
       storage: storage.status(),
@@ -119,13 +119,13 @@ export class Reporter {
       bmcs: bmcs.status(),
       arrays: arraySites(storageHooks.byDriver, storageHooks.preferredRooms),
       unnamedClients: coordinator.failovers.storageProblems(),
-      missingPolicies: coordinator.policies.missing(),
+      missingPolicies: coordinator.policies.missing,
       witnessLostWith: this.#witnessRoute.lostWith,
       paths: configuration.paths.map(({ name }) => name),
       heardOnMs: network.heardOnMs,
       unansweredSinceMs: network.probes.unansweredSinceMs,
       clockRates: network.probes.clockRates,
-      otherKeyAtMs: network.otherKeyAtMs(),
+      otherKeyAtMs: network.otherKeyAtMs,
       withoutNewKey: this.#withoutNewKey,
       lastSave: saves.last(),
     }
@@ -134,7 +134,7 @@ export class Reporter {
   status(): AgentStatus {
     const known = this.facts()
     const operatorWork = this.#context.operatorWork.inForce(known.state.durable.membership)
-    return statusOf({ ...known, conditions: this.reviewConditions(known), lastVeto: this.#parts.verdicts.lastVeto(), operatorWork })
+    return statusOf({ ...known, conditions: this.reviewConditions(known), lastVeto: this.#parts.verdicts.lastVeto, operatorWork })
   }
 
   /** Also reads what is too costly to follow. */

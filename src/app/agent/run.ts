@@ -1,6 +1,6 @@
 /** `roomfence agent`: creates the adapters, connects them to the protocol, and shuts down in order. */
 import type { BootId } from '../../consensus/protocol/ids.ts'
-import { type ApiProbe, startApiProbe } from '../../consensus/wire/api-probe.ts'
+import { startApiProbe } from '../../consensus/wire/api-probe.ts'
 import { KeyError } from '../../consensus/wire/keys.ts'
 import type { Environment } from '../../domain/config/environment.ts'
 import { ConfigurationError } from '../../domain/config/errors.ts'
@@ -14,25 +14,27 @@ import { CredentialsError } from '../../lib/kubernetes/credentials.ts'
 import { createLog } from '../../lib/observe/log.ts'
 import { createMetrics, describeAgent } from '../../lib/observe/metrics.ts'
 import { startObserveServer } from '../../lib/observe/server.ts'
-import { isoTime, nowMs, sleep } from '../../lib/time/clock.ts'
+import { isoTime, nowMs, sleep, wallMs } from '../../lib/time/clock.ts'
+import { failingHere } from '../../report/conditions/catalogue.ts'
+import { bootGuardMismatch } from '../boot-guard/host-files.ts'
 import { REVIEW_MS } from './agent.ts'
 import { type AgentContext, apiServersFor, createAgentContext, createClient, readBootId } from './context.ts'
+import { Introduction } from './genesis/introduce.ts'
+import { RollCallAnswers } from './genesis/roll-call.ts'
+import { HostShutdown } from './guard/host-shutdown.ts'
 import { type RunningAgent, UNEXPECTED } from './guard/inert.ts'
-import { reportReset } from './guard/reset.ts'
 import { explain, supportReport } from './journal/explain.ts'
-import { createKeptLog } from './journal/log-file.ts'
-import { createRecorder } from './journal/recorder.ts'
+import { LogFile } from './journal/log-file.ts'
+import { Recorder } from './journal/recorder.ts'
 import { exitInOrder } from './lifecycle.ts'
 import { TICK_MS } from './loop.ts'
-import { createDeafness } from './peers/network.ts'
-import { createFindMoved, watchAbsentAgents } from './peers/silent-peers.ts'
-import { announceExit, announceStart, runInertAgent } from './presence.ts'
+import { NodeLookups } from './peers/node-lookups.ts'
+import { announceExit, runInertAgent } from './presence.ts'
 import { createFencesRead, placedVms, planReturn } from './queries/cluster-reads.ts'
 import { httpStatus, readinessOf } from './queries/status.ts'
 import { Reporter } from './reporter.ts'
-import { controlSocket, handleRequest, startControl } from './requests/control.ts'
+import { type ControlOptions, controlSocket, handleRequest, startControl } from './requests/control.ts'
 import { type ConfigurationSource, rejectionText, trackConfiguration } from './state/configuration-source.ts'
-import { createFollowLabel } from './state/membership-source.ts'
 import { lifeOnHost, type OpenState, takeState, takeStateOnHost } from './state/store.ts'
 import { createSubsystems, type Subsystems } from './subsystems.ts'
 
@@ -50,9 +52,9 @@ export async function runAgent(
   source: ConfigurationSource = { warnings: [] },
 ): Promise<RunningAgent> {
   const { stateDirectory, node } = configuration
-  const keptLog = createKeptLog(stateDirectory)
-  const recorder = createRecorder({ stateDirectory, version: fullVersion(), node, isoTime, sleep })
-  const log = createLog(configuration.log.level, configuration.node, keptLog.add)
+  const logFile = new LogFile(stateDirectory)
+  const recorder = new Recorder({ stateDirectory, version: fullVersion(), node, isoTime, sleep })
+  const log = createLog(configuration.log.level, configuration.node, logFile.add)
   const metrics = createMetrics()
   const description = { node: configuration.node, room: undefined, version: version(), commit: commit(), isDryRun: configuration.isDryRun }
   describeAgent(metrics, description)
@@ -70,47 +72,17 @@ export async function runAgent(
       { error: opened.forgotten },
       'what was remembered of DRBD replicas cannot be read: each is in doubt until its peer was connected again',
     )
-  const context = await createAgentContext({
-    configuration,
-    source,
-    isOnHost,
-    opened,
-    client,
-    plainClient,
-    boot,
-    log,
-    keptLog,
-    recorder,
-    metrics,
-  })
+  const given = { configuration, source, isOnHost, opened, client, plainClient, log, logFile, recorder, metrics }
+  const context = await createAgentContext(given, boot)
   describeAgent(metrics, { ...description, room: context.self.room })
   const subsystems = createSubsystems(context)
-  const { env, guard } = subsystems
   place = {
     room: context.self.room,
     get membership() {
-      return env.state().durable.membership
+      return subsystems.env.state().durable.membership
     },
   }
-  const probe = startProbe(context, subsystems)
-  if (env.state().process.containment.target !== 'none') guard.contain(env.state().process.containment.target)
-  const reporter = new Reporter(context, subsystems, probe)
-  const pulse = startPulse(context, subsystems, reporter)
-  void announceStart(context, env, () => reporter.facts())
-  if (guard.lastReset !== undefined)
-    void reportReset(guard.lastReset, { ...context, node: configuration.node, isoTime, sleep, signal: context.stopping.signal })
-  const servers = await startServers(context, subsystems, reporter)
-  log.info({ port: servers.observePort, addresses: context.self.addresses }, 'agent runs')
-  const stop = async (isPaused = false): Promise<void> => stopInOrder(context, subsystems, { probe, pulse, servers, isPaused })
-  return {
-    observePort: servers.observePort,
-    stop,
-    abandon: async (error) => {
-      log.fatal({ error }, UNEXPECTED)
-      if (!configuration.isDryRun) await guard.pauseAll()
-      await stop(true)
-    },
-  }
+  return new AgentProcess(context, subsystems).serve()
 }
 
 /** @returns the error if this node's promises cannot be read. */
@@ -124,153 +96,129 @@ async function openOrDamaged(configuration: Configuration, boot: BootId): Promis
   }
 }
 
-function startProbe({ client, log }: AgentContext, { env }: Subsystems): ApiProbe {
-  return startApiProbe({
-    probe: (signal) => client.probe({ signal, timeoutMs: API_PROBE_TIMEOUT_MS }),
-    everyMs: API_PROBE_EVERY_MS,
-    timeoutMs: API_PROBE_TIMEOUT_MS,
-    onChange: ({ isReachable, failure }) => {
-      env.feed({ kind: 'api', isReachable: isReachable === true })
-      log.info(isReachable === true ? 'the API server answers' : `the API server does not answer: ${failure}`)
-    },
-  })
-}
+/** The timers, the servers and the exit of a real agent. */
+class AgentProcess {
+  readonly #context: AgentContext
+  readonly #parts: Subsystems
+  readonly #reporter: Reporter
+  /** Undefined for the host agent, which cannot consent to its fence because it cannot verify a kill. */
+  readonly #shutdown: HostShutdown | undefined
 
-interface Pulse {
-  readonly stop: () => void
-}
-
-/** Starts the periodic work. */
-function startPulse(
-  { configuration, source, self, client, network, log }: AgentContext,
-  { agent, env, coordinator, bmcs }: Subsystems,
-  reporter: Reporter,
-): Pulse {
-  const findMoved = createFindMoved({ ...env, isCoordinator: coordinator.isActive, introduce: network.introduce })
-  const followLabel = createFollowLabel({ client, node: self.node, roomLabel: configuration.cluster.roomLabel, log }, env)
-  const readAbsent = watchAbsentAgents(env)
-  const deafness = createDeafness(() => network.transport.dropped(), env.feed)
-  const saveConfiguration = trackConfiguration(source, env.state, log)
-  const tick = setInterval(() => agent.tick(), TICK_MS)
-  const slow = setInterval(() => {
-    agent.review()
-    bmcs.review()
-    findMoved()
-    readAbsent()
-    followLabel()
-    saveConfiguration()
-    network.probe()
-    reporter.review()
-    deafness.review()
-  }, REVIEW_MS)
-  const conditions = setInterval(() => reporter.reviewConditions(), CONDITIONS_EVERY_MS)
-  return {
-    stop: () => {
-      clearInterval(tick)
-      clearInterval(slow)
-      clearInterval(conditions)
-    },
+  constructor(context: AgentContext, parts: Subsystems) {
+    const { env, guard } = parts
+    this.#context = context
+    this.#parts = parts
+    this.#shutdown = context.isOnHost ? undefined : new HostShutdown(env)
+    const probe = startApiProbe({
+      probe: (signal) => env.client.probe({ signal, timeoutMs: API_PROBE_TIMEOUT_MS }),
+      everyMs: API_PROBE_EVERY_MS,
+      timeoutMs: API_PROBE_TIMEOUT_MS,
+      onChange: ({ isReachable, failure }) => {
+        env.feed({ kind: 'api', isReachable: isReachable === true })
+        env.log.info(isReachable === true ? 'the API server answers' : `the API server does not answer: ${failure}`)
+      },
+    })
+    env.signal.addEventListener('abort', () => probe.stop())
+    if (env.state().process.containment.target !== 'none') guard.contain(env.state().process.containment.target)
+    this.#reporter = new Reporter(context, parts, probe)
+    this.#startTimers()
+    const leftoverBootGuard = bootGuardMismatch(env.configuration, process.argv[1] ?? '')
+    const rollCall = new RollCallAnswers(env, context.network, () => failingHere(this.#reporter.facts()))
+    void new Introduction(env, context.network, rollCall, { version: fullVersion(), leftoverBootGuard, wallMs }).run()
   }
-}
 
-interface Servers {
-  readonly observePort: number
-  readonly stop: () => Promise<unknown>
-}
-
-/** Starts the metrics port and the control socket. */
-async function startServers(context: AgentContext, subsystems: Subsystems, reporter: Reporter): Promise<Servers> {
-  const { configuration, client, stopping, log, keptLog, recorder } = context
-  const { env, coordinator, storage, datastore, guard } = subsystems
-  const { state } = env
-  const { rejection } = context.source
-  const { report } = reporter
-  const status = () => reporter.status()
-  const check = async () => reporter.check()
-  const observe = await startObserveServer({
-    host: configuration.observe.host,
-    port: configuration.observe.port,
-    metrics: () => reporter.metrics(),
-    status: () => httpStatus(status(), configuration.observe.isStatusDetailed),
-    readiness: () => (rejection ? { isReady: false, text: rejectionText(rejection) } : readinessOf(state(), nowMs())),
-    onEnd: (error) => log.error({ error }, 'the thread that answers on the port for metrics has ended: another one begins'),
-  })
-  const handling = {
-    open: coordinator.requests.open,
-    nowMs,
-    state,
-    useReplica: storage.useReplica,
-    doubtedReplicas: storage.awaitingApproval,
-    datastore,
-    testWatchdog: guard.watchdog.test,
-    reported: storage.reported,
-    log,
+  /** Starts the metrics port and the control socket. */
+  async serve(): Promise<RunningAgent> {
+    const { configuration, source, self, log } = this.#context
+    const { env, coordinator, storage, datastore, guard } = this.#parts
+    const { rejection } = source
+    const observe = await startObserveServer({
+      host: configuration.observe.host,
+      port: configuration.observe.port,
+      metrics: () => this.#reporter.metrics(),
+      status: () => httpStatus(this.#reporter.status(), configuration.observe.isStatusDetailed),
+      readiness: () => (rejection ? { isReady: false, text: rejectionText(rejection) } : readinessOf(env.state(), nowMs())),
+      onEnd: (error) => log.error({ error }, 'the thread that answers on the port for metrics has ended: another one begins'),
+    })
+    const parts = { ...env, open: coordinator.requests.open, storage, datastore, watchdog: guard.watchdog }
+    const path = controlSocket(configuration.stateDirectory)
+    const control = await startControl({ path, reads: this.#reads(), reply: (request) => handleRequest(request, parts), log })
+    log.info({ port: observe.port, addresses: self.addresses }, 'agent runs')
+    const stopServers = async (): Promise<unknown> => Promise.all([observe.stop(), control.stop()])
+    return {
+      observePort: observe.port,
+      stop: async () => this.#stop(stopServers, false),
+      abandon: async (error) => {
+        log.fatal({ error }, UNEXPECTED)
+        if (!configuration.isDryRun) await guard.pauseAll()
+        await this.#stop(stopServers, true)
+      },
+    }
   }
-  const control = await startControl({
-    path: controlSocket(configuration.stateDirectory),
-    reads: {
-      '/status': async () => Promise.all([coordinator.rejoining.readReplies(), report.refresh()]).then(status),
-      '/check': async () => report.refresh().then(check),
-      '/watchdog-test': guard.watchdog.tested,
-      '/events': keptLog.read,
-      '/fences': createFencesRead({ client, nowMs, signal: stopping.signal }),
+
+  #startTimers(): void {
+    const { source, network } = this.#context
+    const { agent, env, coordinator, bmcs } = this.#parts
+    const lookups = new NodeLookups(env, network, coordinator.isActive)
+    const saveConfiguration = trackConfiguration(source, env.state, env.log)
+    const every = (intervalMs: number, task: () => void): void => {
+      const timer = setInterval(task, intervalMs)
+      env.signal.addEventListener('abort', () => clearInterval(timer))
+    }
+    every(TICK_MS, () => {
+      agent.tick()
+      this.#shutdown?.review()
+    })
+    every(REVIEW_MS, () => {
+      for (const part of [agent, bmcs, lookups, this.#reporter]) part.review()
+      saveConfiguration()
+      network.review(env.feed)
+    })
+    every(CONDITIONS_EVERY_MS, () => this.#reporter.reviewConditions())
+  }
+
+  #reads(): ControlOptions['reads'] {
+    const { configuration, client, logFile, recorder } = this.#context
+    const { env, coordinator, guard } = this.#parts
+    const { state, signal } = env
+    const reporter = this.#reporter
+    const { report } = reporter
+    return {
+      '/status': async () => Promise.all([coordinator.rejoining.readReplies(), report.refresh()]).then(() => reporter.status()),
+      '/check': async () => report.refresh().then(() => reporter.check()),
+      '/watchdog-test': () => guard.watchdog.tested(),
+      '/events': async () => logFile.read(),
+      '/fences': createFencesRead({ client, nowMs, signal }),
       '/drill': async (room) => reporter.drill(room),
-      '/report': async () => supportReport({ client, keptLog, signal: stopping.signal, status, check }),
-      '/rebalance': async () => planReturn(client, state(), configuration.cluster.roomLabel, stopping.signal),
-      '/vms': async () => placedVms(client, state(), stopping.signal),
+      '/report': async () => supportReport(env, logFile, reporter),
+      '/rebalance': async () => planReturn(client, state(), configuration.cluster.roomLabel, signal),
+      '/vms': async () => placedVms(client, state(), signal),
       '/check-reboot': (node) => reporter.mayReboot(node),
       '/record': async (fence) => ({ text: await recorder.read(fence) }),
-      '/explain': async (name) => explain(name, { client, keptLog, report, signal: stopping.signal }),
-    },
-    reply: (request) => handleRequest(request, handling),
-    log,
-  })
-  return { observePort: observe.port, stop: async () => Promise.all([observe.stop(), control.stop()]) }
+      '/explain': async (name) => explain(name, env, logFile, report),
+    }
+  }
+
+  async #stop(stopServers: () => Promise<unknown>, isPaused: boolean): Promise<void> {
+    const { configuration, isOnHost, network, opened, keyRing, witness, client, stopping, log, logFile } = this.#context
+    const { env, storage, datastore, bmcs } = this.#parts
+    const shutdown = !configuration.isDryRun && (await this.#shutdown?.isUnderWay()) ? this.#shutdown : undefined
+    const isLeft = await exitInOrder({ ...this.#parts, ...env, send: network.send, handOverKeys: () => keyRing.handOver() }, shutdown)
+    stopping.abort()
+    if (isLeft && !isPaused && !shutdown && !isOnHost && env.state().process.containment.target === 'none') await announceExit(env)
+    await sleep(LAST_PACKETS_MS)
+    await Promise.all([network.transport.stop(), stopServers(), storage.stop(), datastore?.stop(), bmcs.stop()])
+    // Release the lock last: a waiting agent will bind the same ports.
+    await opened.store.close()
+    keyRing.stop()
+    witness?.close()
+    client.close()
+    log.info(isLeft ? 'stopped' : 'stopped, and the watchdog resets this node')
+    await logFile.flush()
+  }
 }
 
-async function stopInOrder(
-  context: AgentContext,
-  subsystems: Subsystems,
-  {
-    probe,
-    pulse,
-    servers,
-    isPaused,
-  }: { readonly probe: ApiProbe; readonly pulse: Pulse; readonly isPaused: boolean; readonly servers: Servers },
-): Promise<void> {
-  const {
-    configuration,
-    network: { transport },
-    opened,
-    keyRing,
-    witness,
-    client,
-    stopping,
-    log,
-    keptLog,
-  } = context
-  const { env, storage, guard, datastore, bmcs } = subsystems
-  const isWithHost = !configuration.isDryRun && (await guard.isHostStopping())
-  const send = transport.send.bind(transport)
-  const isLeft = await exitInOrder({ ...subsystems, ...env, send, handOverKeys: () => keyRing.handOver() }, isWithHost)
-  stopping.abort()
-  for (const part of [pulse, probe, guard]) part.stop()
-  if (isLeft && !isPaused && !isWithHost && !context.isOnHost && env.state().process.containment.target === 'none')
-    await announceExit(context, env.state())
-  await sleep(LAST_PACKETS_MS)
-  await Promise.all([transport.stop(), servers.stop(), storage.stop(), datastore?.stop(), bmcs.stop()])
-  // Release the lock last: a waiting agent will bind the same ports.
-  await opened.store.close()
-  keyRing.stop()
-  witness?.close()
-  client.close()
-  log.info(isLeft ? 'stopped' : 'stopped, and the watchdog resets this node')
-  await keptLog.writeNow()
-}
-
-// Starts an inert agent if the real one cannot start. Exiting would leave the node's workloads unguarded.
-
-/** Rethrows `error` unless a configuration exists and is invalid. */
+/** Exiting would leave the node's workloads unguarded. Rethrows `error` unless a configuration exists and is invalid. */
 export async function startInert(file: string, environment: Environment, error: unknown): Promise<RunningAgent> {
   if (!(error instanceof ConfigurationError || error instanceof KeyError || error instanceof CredentialsError) || error.code === 'file')
     throw error

@@ -22,14 +22,14 @@ import { isKubeError, isTransient } from '../../lib/kubernetes/errors.ts'
 import { nodeSubject } from '../../lib/kubernetes/events.ts'
 import { paths } from '../../lib/kubernetes/resources.ts'
 import { resourceOfHandle } from '../../lib/kubernetes/volumes.ts'
+import { messageOf } from '../../lib/problem.ts'
 import { PROCESS_ZERO_MS, realClock } from '../../lib/time/clock.ts'
-import { Agent, type Journal, type ProtocolPorts } from './agent.ts'
+import { Agent, type Journal } from './agent.ts'
 import type { AgentContext } from './context.ts'
-import { createGuard, guardOnHost } from './guard/guard.ts'
+import { guardOnHost, PodGuard } from './guard/guard.ts'
 import { podPriorities, podsNotBound } from './guard/own-pods.ts'
-import { createVerdicts, type Verdicts } from './journal/explain.ts'
+import { Verdicts } from './journal/explain.ts'
 import { plugins } from './plugins.ts'
-import { mayReleaseVolumes } from './queries/cluster-reads.ts'
 
 export interface Subsystems extends Pick<Agent, 'env' | 'storage' | 'guard' | 'coordinator' | 'datastore'> {
   readonly agent: Agent
@@ -39,16 +39,13 @@ export interface Subsystems extends Pick<Agent, 'env' | 'storage' | 'guard' | 'c
 
 const PERSIST_RETRY_MS = 1_000
 
-const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error))
-
 export function createSubsystems(context: AgentContext): Subsystems {
   const { configuration, client, network, opened, self, saves, witness, recorder, log, metrics } = context
   const { signal } = context.stopping
-  const { nowMs, isoTime, sleep } = realClock
+  const { nowMs, sleep } = realClock
   const first = firstState(context)
-  const names = configuration.paths.map(({ name }) => name)
-  const verdicts = createVerdicts({ state: () => agent.env.state(), heardOnMs: network.heardOnMs, paths: names, nowMs, isoTime, log })
-  const send: ProtocolPorts['send'] = (to, message) => network.transport.send(to, message)
+  const verdicts = new Verdicts({ ...realClock, configuration, log, state: () => agent.env.state() }, network.heardOnMs)
+  const { send } = network
   const listPriorities = () => podPriorities(client, self.node, signal)
   const pods = new PodVolumes({ kubeletDirectory: configuration.containment.kubeletDirectory, resourceOfHandle, listPriorities, nowMs })
   const agent: Agent = new Agent({
@@ -101,10 +98,7 @@ export function createSubsystems(context: AgentContext): Subsystems {
         onFailure: (command) => metrics.drbdFailures.inc({ command }),
         isDryRun: configuration.isDryRun,
       }),
-    openGuard: (env, peers) =>
-      context.isOnHost
-        ? guardOnHost(configuration.node, env)
-        : createGuard({ ...env, ...peers, mayReleaseVolumes: async () => mayReleaseVolumes(client, signal) }),
+    openGuard: (env, peers) => (context.isOnHost ? guardOnHost(env) : new PodGuard(env, peers)),
   })
   const { env, storage, guard, coordinator, datastore } = agent
   const { state, feed } = env
@@ -114,7 +108,7 @@ export function createSubsystems(context: AgentContext): Subsystems {
     if (!isCopied(state(), from, incarnation)) network.heardOnMs.set(`${from} ${path}`, atMs)
     agent.receive(received)
   })
-  network.onCopied((node, incarnation) => feed({ kind: 'copied', node, incarnation }))
+  network.onCopied = (node, incarnation) => feed({ kind: 'copied', node, incarnation })
   network.setMembers(state().durable.membership)
   return { agent, env, storage, guard, coordinator, datastore, verdicts, bmcs }
 }
@@ -135,7 +129,7 @@ function firstState({ configuration, self, opened }: AgentContext): State {
 }
 
 async function isAllBound({ env: { client, state, signal, log }, guard }: Agent): Promise<boolean> {
-  const pods = await podsNotBound(client, state().self.node, await guard.alive(), signal)
+  const pods = await podsNotBound(client, state().self.node, await guard.pods.alive(), signal)
   if (pods.length > 0) log.warn({ pods }, 'pods that were deleted meanwhile are still here: all stays paused until their end')
   return pods.length === 0
 }
@@ -154,7 +148,7 @@ const levelOf = (code: NoteCode) =>
   code === 'invariant-broken' ? 'fatal' : WARNINGS.has(code) ? 'warn' : code === 'learned' ? 'debug' : 'info'
 
 const journalOf = ({ network, recorder, operatorWork, log, metrics }: AgentContext, verdicts: Verdicts, state: () => State): Journal => ({
-  onMessage: verdicts.onMessage,
+  onMessage: (from, message) => verdicts.onMessage(from, message),
   onNote: (code, text, nodes) => {
     verdicts.onNote(code, text)
     if (code === 'veto') metrics.vetoes.inc()
@@ -174,14 +168,11 @@ const journalOf = ({ network, recorder, operatorWork, log, metrics }: AgentConte
   },
 })
 
-// Writes storage alarms and power-off orders as Events on their Nodes.
-
-// Writes storage alarms as Node Events, one per kind and peer, because hundreds may occur at once.
-
 const RETRY_AFTER_MS = 10 * 60_000
 
 const reasons: Readonly<Record<Alarm['kind'], string>> = { 'path-cut': 'StoragePathCut', 'replica-skipped': 'ReplicaSkipped' }
 
+/** Writes one Event per kind and peer, because hundreds of alarms may occur at once. */
 function createAlarmEvents({ events, state, nowMs }: Env): (alarm: Alarm) => void {
   const writtenAtMs = new Map<string, number>()
   return ({ kind, peer, text }) => {
@@ -192,8 +183,6 @@ function createAlarmEvents({ events, state, nowMs }: Env): (alarm: Alarm) => voi
   }
 }
 
-// Records a power-off order in the Fence and as a Node Event before it is sent.
-
 /** A majority has already saved the order, so an unavailable API server must not delay it. */
 const WAIT_MS = 1_000
 const FIRST_RETRY_MS = 200
@@ -201,7 +190,7 @@ const MAX_RETRY_MS = 5_000
 /** A fence that Medik8s handles never gets an object. */
 const GIVE_UP_AFTER_MS = 60_000
 
-/** @returns a function that resolves when the order is recorded, or after `WAIT_MS`. */
+/** @returns a function that records a power-off order in the Fence and as an Event. It resolves after `WAIT_MS` at the latest. */
 export function createPowerEvents({ client, configuration, events, isoTime, sleep, signal }: Env) {
   const record = async (node: NodeId, fence: Epoch): Promise<void> => {
     const body = { status: { powerOrders: { [node]: { [configuration.node]: isoTime() } } } }

@@ -10,7 +10,7 @@ import { mountNfs } from '../../../test/support/mount-table.ts'
 import { createOwnPod, OWN_POD_UID } from '../../../test/support/own-pod.ts'
 import type { Drbd, DrbdSnapshot } from '../drbd/drbdsetup.ts'
 import { parseStatus } from '../drbd/status.ts'
-import { type Containment, type ContainmentOptions, createContainment } from './containment.ts'
+import { Containment, type ContainmentOptions } from './containment.ts'
 import type { ContainmentConfiguration } from './pod-visibility.ts'
 import type { ContainmentResult } from './verification.ts'
 
@@ -78,7 +78,7 @@ const fewLooks = () => {
   return { killWithinMs: 200_000, nowMs: () => ++askedTimes * 2000 }
 }
 const containmentOf = (options: Partial<ContainmentOptions> = {}, configuration: Partial<ContainmentConfiguration> = {}): Containment => {
-  const containment = createContainment(
+  const containment = new Containment(
     {
       form: 'processGroup',
       kubeletDirectory: join(folder, 'kubelet'),
@@ -143,9 +143,9 @@ describe('containment by process group', () => {
     makePod('without-processes')
     const containment = containmentOf()
     await containment.pause()
-    expect(await containment.alive()).toEqual([UID])
+    expect(await containment.pods.alive()).toEqual([UID])
     await containment.kill()
-    expect(await containment.alive()).toEqual([])
+    expect(await containment.pods.alive()).toEqual([])
   })
 
   test('kills what is paused', async () => {

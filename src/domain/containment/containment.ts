@@ -1,9 +1,10 @@
 /** Pauses, resumes and kills workloads, and applies the same to pods that start later. Adapter. */
+import { createTurns } from '../../lib/time/poll.ts'
 import { cgroupGrip } from './cgroup.ts'
 import type { ContainmentConfiguration } from './pod-visibility.ts'
-import { type Pods, type PodsOptions, podsInGrip } from './pods.ts'
+import { Pods, type PodsOptions } from './pods.ts'
 import { processGroupGrip } from './process-group.ts'
-import { type ContainmentResult, type Grip, type Unverified, verified } from './verification.ts'
+import { type ContainmentResult, type Unverified, verified } from './verification.ts'
 import { foldersOfPods, watchFolders } from './watch-folders.ts'
 
 export interface ContainmentOptions extends PodsOptions {
@@ -27,151 +28,126 @@ export interface Resumed {
   readonly again: ContainmentResult | undefined
 }
 
-export interface Containment {
-  /** The last requested state, which may not have been reached. */
-  readonly state: () => ContainmentState
-  readonly pause: () => Promise<ContainmentResult>
-  /** Also allows pods to start after a kill. Checks the permit before each pod and after the last. */
-  readonly resume: (mayResume: () => boolean) => Promise<Resumed>
-  readonly kill: () => Promise<ContainmentResult>
-  /** Applies `pausedVolumes`. The protocol does not rely on this pause, so its failure never causes a reset. */
-  readonly pauseVolumeUsers: Pods['pauseVolumeUsers']
-  readonly hasPausedVolumes: Pods['hasPausedVolumes']
-  /** The uids of workloads that have processes, paused or not. Rejects if the agent is blind. */
-  readonly alive: () => Promise<readonly string[]>
-  readonly openVolumes: Pods['openVolumes']
-  readonly areVmsOnDrbd: Pods['areVmsOnDrbd']
-  readonly isEmpty: Pods['isEmpty']
-  readonly stop: () => void
-}
-
 /** Repeated calls share a result. A pause never weakens a kill, and a kill supersedes a pending pause. No call rejects. */
-export function createContainment(configuration: ContainmentConfiguration, options: ContainmentOptions): Containment {
-  const { killWithinMs, nowMs, onBreach, onVerified } = options
-  const pods = podsOf(configuration, options)
-  const turns = createTurns()
-  let state: ContainmentState = 'free'
+export class Containment {
+  readonly pods: Pods
+  readonly #options: ContainmentOptions
+  /** One pass runs at a time. */
+  readonly #inTurn = createTurns(1)
+  readonly #timer: NodeJS.Timeout
+  readonly #watching = new AbortController()
+  #pendingPasses = 0
+  #state: ContainmentState = 'free'
   /** Counts calls, so that superseded work can stop. */
-  let latest = 0
-  let underWay: { readonly wanted: ContainmentState; readonly result: Promise<ContainmentResult> } | undefined
+  #latest = 0
+  #underWay: { readonly wanted: ContainmentState; readonly result: Promise<ContainmentResult> } | undefined
 
-  const contained = (wanted: 'paused' | 'killed', mine: number, untilMs: number): Promise<ContainmentResult> => {
-    const isCurrent = () => latest === mine
-    return verified(() => pods.contain(wanted, isCurrent), { nowMs, untilMs, isSuperseded: () => !isCurrent() })
+  constructor(configuration: ContainmentConfiguration, options: ContainmentOptions) {
+    const control = configuration.form === 'cgroup' ? cgroupGrip(configuration.cgroupRoot) : processGroupGrip()
+    this.pods = new Pods(control, configuration, options)
+    this.#options = options
+    void this.pods.notice()
+    this.#timer = setInterval(() => this.#check(), options.lookEveryMs)
+    if (options.isHeldSinceBoot === true) void this.#checkAtChanges(configuration)
   }
-  const contain = (asked: 'paused' | 'killed'): Promise<ContainmentResult> => {
-    const wanted = state === 'killed' ? 'killed' : asked
-    if (underWay?.wanted === wanted) return underWay.result
-    state = wanted
-    const mine = ++latest
-    // The deadline includes the wait for earlier calls.
-    const untilMs = nowMs() + killWithinMs
-    const result = turns
-      .take(() => contained(wanted, mine, untilMs))
-      .finally(() => {
-        if (underWay?.result === result) underWay = undefined
-      })
-    underWay = { wanted, result }
-    return result
+
+  /** The last requested state, which may not have been reached. */
+  state(): ContainmentState {
+    return this.#state
   }
-  const resume = async (asked: number, mayResume: () => boolean): Promise<Resumed> => {
-    // A later call supersedes this one.
-    if (latest !== asked || !mayResume()) return { isResumed: false, failed: [], again: undefined }
-    const mine = ++latest
-    const before = state
-    state = 'free'
-    looks.stopWatching()
-    const { isResumed, failed } = await pods.thaw(() => latest === mine && mayResume())
-    if (isResumed || latest !== mine) return { isResumed, failed, again: undefined }
-    state = before === 'free' ? 'paused' : before
-    return { isResumed, failed, again: await contained(state, mine, nowMs() + killWithinMs) }
+
+  pause(): Promise<ContainmentResult> {
+    return this.#contain(this.#state === 'killed' ? 'killed' : 'paused')
   }
-  const lookAgain = () => {
-    if (state === 'free') void pods.notice()
-    if (state === 'free' || turns.isBusy()) return
-    const wanted = state
-    const mine = latest
-    void turns.take(async () => {
-      if (latest !== mine) return
-      const result = await contained(wanted, mine, nowMs() + killWithinMs)
-      if (result.isSuperseded) return
-      if (result.isVerified) onVerified?.(wanted)
-      else onBreach(result)
+
+  kill(): Promise<ContainmentResult> {
+    return this.#contain('killed')
+  }
+
+  /** Also allows pods to start after a kill. Checks the permit before each pod and after the last. */
+  resume(mayResume: () => boolean): Promise<Resumed> {
+    const asked = this.#latest
+    return this.#pass(async () => {
+      // A later call supersedes this one.
+      if (this.#latest !== asked || !mayResume()) return { isResumed: false, failed: [], again: undefined }
+      const mine = ++this.#latest
+      const before = this.#state
+      this.#state = 'free'
+      this.#watching.abort()
+      const { isResumed, failed } = await this.pods.thaw(() => this.#latest === mine && mayResume())
+      if (isResumed || this.#latest !== mine) return { isResumed, failed, again: undefined }
+      this.#state = before === 'free' ? 'paused' : before
+      return { isResumed, failed, again: await this.#verify(this.#state, mine) }
     })
   }
-  void pods.notice()
-  const looks = scheduleLooks(configuration, options, lookAgain)
-  return {
-    state: () => state,
-    pause: () => contain('paused'),
-    kill: () => contain('killed'),
-    hasPausedVolumes: pods.hasPausedVolumes,
-    pauseVolumeUsers: (mayResume) =>
-      turns
-        .take(async () => (state === 'free' ? pods.pauseVolumeUsers(() => state === 'free' && mayResume()) : []))
-        .catch((error: unknown) => [{ podUid: 'node', reason: String(error) }]),
-    alive: pods.alive,
-    openVolumes: pods.openVolumes,
-    areVmsOnDrbd: pods.areVmsOnDrbd,
-    isEmpty: pods.isEmpty,
-    resume: (mayResume) => {
-      const asked = latest
-      return turns.take(() => resume(asked, mayResume))
-    },
-    stop: looks.stop,
-  }
-}
 
-/** After a boot, the agent must freeze new pods as quickly as the boot guard did: one that starts on a mounted volume costs a reset. */
-function scheduleLooks(configuration: ContainmentConfiguration, { lookEveryMs, isHeldSinceBoot }: ContainmentOptions, look: () => void) {
-  const timer = setInterval(look, lookEveryMs)
-  const watching = new AbortController()
-  const lookAtChanges = async (): Promise<void> => {
+  hasPausedVolumes(): boolean {
+    return this.pods.hasPausedVolumes()
+  }
+
+  /** Applies `pausedVolumes`. The protocol does not rely on this pause, so its failure never causes a reset. */
+  pauseVolumeUsers(mayResume: () => boolean): Promise<readonly Unverified[]> {
+    const isFree = (): boolean => this.#state === 'free'
+    const pass = this.#pass(async () => (isFree() ? this.pods.pauseVolumeUsers(() => isFree() && mayResume()) : []))
+    return pass.catch((error: unknown) => [{ podUid: 'node', reason: String(error) }])
+  }
+
+  stop(): void {
+    this.#watching.abort()
+    clearInterval(this.#timer)
+  }
+
+  #contain(wanted: 'paused' | 'killed'): Promise<ContainmentResult> {
+    if (this.#underWay?.wanted === wanted) return this.#underWay.result
+    this.#state = wanted
+    const mine = ++this.#latest
+    // The deadline includes the wait for earlier calls.
+    const sinceMs = this.#options.nowMs()
+    const result = this.#pass(() => this.#verify(wanted, mine, sinceMs)).finally(() => {
+      if (this.#underWay?.result === result) this.#underWay = undefined
+    })
+    this.#underWay = { wanted, result }
+    return result
+  }
+
+  #verify(wanted: 'paused' | 'killed', mine: number, sinceMs = this.#options.nowMs()): Promise<ContainmentResult> {
+    const { nowMs, killWithinMs } = this.#options
+    const isCurrent = (): boolean => this.#latest === mine
+    return verified(() => this.pods.contain(wanted, isCurrent), {
+      nowMs,
+      untilMs: sinceMs + killWithinMs,
+      isSuperseded: () => !isCurrent(),
+    })
+  }
+
+  /** A pass starts only after the caller's turn of the event loop, so that a call right behind it can supersede it. */
+  #pass<T>(work: () => Promise<T>): Promise<T> {
+    this.#pendingPasses += 1
+    return this.#inTurn(() => Promise.resolve().then(work)).finally(() => (this.#pendingPasses -= 1))
+  }
+
+  #check(): void {
+    const [wanted, mine] = [this.#state, this.#latest]
+    if (wanted === 'free') return void this.pods.notice()
+    if (this.#pendingPasses > 0) return
+    void this.#pass(async () => {
+      if (this.#latest !== mine) return
+      const result = await this.#verify(wanted, mine)
+      if (result.isSuperseded) return
+      if (result.isVerified) this.#options.onVerified?.(wanted)
+      else this.#options.onBreach(result)
+    })
+  }
+
+  /** After a boot, the agent must freeze new pods as quickly as the boot guard did: one that starts on a mounted volume costs a reset. */
+  async #checkAtChanges(configuration: ContainmentConfiguration): Promise<void> {
+    const { signal } = this.#watching
     const watch = watchFolders()
-    watching.signal.addEventListener('abort', watch.stop)
-    while (!watching.signal.aborted) {
-      look()
-      await watch.next(await foldersOfPods(configuration).catch(() => []), lookEveryMs)
+    signal.addEventListener('abort', watch.stop)
+    while (!signal.aborted) {
+      this.#check()
+      await watch.next(await foldersOfPods(configuration).catch(() => []), this.#options.lookEveryMs)
     }
     watch.stop()
-  }
-  if (isHeldSinceBoot === true) void lookAtChanges()
-  return {
-    stopWatching: () => watching.abort(),
-    stop: () => {
-      watching.abort()
-      clearInterval(timer)
-    },
-  }
-}
-
-function podsOf(configuration: ContainmentConfiguration, options: ContainmentOptions): Pods {
-  const grip: Grip = configuration.form === 'cgroup' ? cgroupGrip(configuration.cgroupRoot) : processGroupGrip()
-  return podsInGrip(grip, configuration, options)
-}
-
-interface Turns {
-  /** Runs `work` after all earlier work has ended. */
-  readonly take: <T>(work: () => Promise<T>) => Promise<T>
-  readonly isBusy: () => boolean
-}
-
-function createTurns(): Turns {
-  let last: Promise<unknown> = Promise.resolve()
-  let isBusy = false
-  return {
-    isBusy: () => isBusy,
-    take: (work) => {
-      const mine = last.then(async () => {
-        isBusy = true
-        try {
-          return await work()
-        } finally {
-          isBusy = false
-        }
-      })
-      last = mine.catch(() => undefined)
-      return mine
-    },
   }
 }

@@ -4,7 +4,7 @@ import { closeSync, constants, mkdtempSync, openSync, readSync, rmSync } from 'n
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, expect, test, vi } from 'vitest'
-import { createPetter } from './petter.ts'
+import { Petter } from './petter.ts'
 
 const endings: (() => unknown)[] = []
 afterEach(async () => {
@@ -38,9 +38,9 @@ function device() {
 
 function petter() {
   const failures: string[] = []
-  const made = createPetter({ nowMs, onFailure: (reason) => failures.push(reason), onEnd: (error) => failures.push(String(error)) })
+  const made = new Petter({ nowMs, onFailure: (reason) => failures.push(reason), onEnd: (error) => failures.push(String(error)) })
   endings.push(() => made.stop())
-  return { ...made, failures }
+  return Object.assign(made, { failures })
 }
 
 /** Nothing runs in this thread meanwhile. */
@@ -48,13 +48,13 @@ const standStill = (ms: number): void => void Atomics.wait(new Int32Array(new Sh
 
 test('pets go on while the thread of the agent stands still, and end with what was allowed', async () => {
   const { descriptor, pets } = device()
-  const { isReady, start, allowUntil } = petter()
-  allowUntil(Infinity)
-  start({ descriptor, everyMs: 20 })
-  await vi.waitFor(() => expect(isReady()).toBe(true), { timeout: 30_000 })
+  const made = petter()
+  made.allowUntil(Infinity)
+  made.start({ descriptor, everyMs: 20 })
+  await vi.waitFor(() => expect(made.isReady()).toBe(true), { timeout: 30_000 })
   // Forever is no time that anybody may allow.
   expect(pets()).toBe(0)
-  allowUntil(nowMs() + 1_000)
+  made.allowUntil(nowMs() + 1_000)
   standStill(1_500)
   expect(pets()).toBeGreaterThan(5)
   standStill(500)
@@ -63,16 +63,16 @@ test('pets go on while the thread of the agent stands still, and end with what w
 
 test('a pet that was refused when it was due is made up for as soon as it is allowed, not when the next one is due', async () => {
   const { descriptor, pets } = device()
-  const { isReady, start, allowUntil } = petter()
-  start({ descriptor, everyMs: 3_600_000 })
-  await vi.waitFor(() => expect(isReady()).toBe(true), { timeout: 30_000 })
-  allowUntil(nowMs() + 60_000)
+  const made = petter()
+  made.start({ descriptor, everyMs: 3_600_000 })
+  await vi.waitFor(() => expect(made.isReady()).toBe(true), { timeout: 30_000 })
+  made.allowUntil(nowMs() + 60_000)
   await vi.waitFor(() => expect(pets()).toBe(1), { timeout: 30_000 })
 })
 
 test('a pet that the device does not take is reported', async () => {
-  const { start, allowUntil, failures } = petter()
-  allowUntil(nowMs() + 60_000)
-  start({ descriptor: -1, everyMs: 10 })
-  await vi.waitFor(() => expect(failures.length).toBeGreaterThan(0), { timeout: 30_000 })
+  const made = petter()
+  made.allowUntil(nowMs() + 60_000)
+  made.start({ descriptor: -1, everyMs: 10 })
+  await vi.waitFor(() => expect(made.failures.length).toBeGreaterThan(0), { timeout: 30_000 })
 })

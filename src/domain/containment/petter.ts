@@ -2,17 +2,7 @@
 import { Worker } from 'node:worker_threads'
 import type { PetTask, PetReport } from './pet-worker.ts'
 
-export interface Petter {
-  /** Until it is true, the caller must pet. */
-  readonly isReady: () => boolean
-  readonly start: (task: PetTask, onCountdown?: (isStuck: boolean) => void) => void
-  /** Replaces the deadline, on the clock of `nowMs`. */
-  readonly allowUntil: (untilMs: number) => void
-  /** Resolves when no pet is under way and none will come: only then may the device be closed. */
-  readonly stop: () => Promise<void>
-}
-
-export interface PetterOptions {
+interface PetterOptions {
   readonly nowMs: () => number
   /** Called with the error code of a failed pet. */
   readonly onFailure: (code: string) => void
@@ -23,51 +13,64 @@ export interface PetterOptions {
 /** The bundle has the thread's program beside it (deploy/build.ts). */
 const program = new URL(import.meta.url.endsWith('.ts') ? './pet-worker.ts' : './pet-worker.mjs', import.meta.url)
 const NS_IN_MS = 1e6
-const BEGIN_RETRY_MS = 1_000
+const RESTART_DELAY_MS = 1_000
 
-export function createPetter({ nowMs, onFailure, onEnd }: PetterOptions): Petter {
-  const untilNs = new BigInt64Array(new SharedArrayBuffer(8))
-  const aheadNs = systemAheadNs(nowMs)
-  let isReady = false
-  let isStopped = false
-  let task: PetTask | undefined
-  let worker: Worker
-  let reportCountdown: ((isStuck: boolean) => void) | undefined
+export class Petter {
+  readonly #options: PetterOptions
+  readonly #untilNs = new BigInt64Array(new SharedArrayBuffer(8))
+  readonly #aheadNs: bigint
+  #worker: Worker
+  #isReady = false
+  #isStopped = false
+  #task: PetTask | undefined
+  #onCountdown: ((isStuck: boolean) => void) | undefined
 
-  const begin = (): void => {
-    worker = new Worker(program, { workerData: untilNs, execArgv: [] })
+  constructor(options: PetterOptions) {
+    this.#options = options
+    this.#aheadNs = systemAheadNs(options.nowMs)
+    this.#worker = this.#startThread()
+  }
+
+  /** Until it is true, the caller must pet. */
+  isReady(): boolean {
+    return this.#isReady || this.#isStopped
+  }
+
+  start(task: PetTask, onCountdown?: (isStuck: boolean) => void): void {
+    this.#onCountdown = onCountdown
+    this.#task = task
+    this.#worker.postMessage(task, [])
+  }
+
+  /** Replaces the deadline, on the clock of `nowMs`. */
+  allowUntil(untilMs: number): void {
+    Atomics.store(this.#untilNs, 0, Number.isFinite(untilMs) ? BigInt(Math.floor(untilMs * NS_IN_MS)) + this.#aheadNs : 0n)
+  }
+
+  /** Resolves when no pet is under way and none will come: only then may the device be closed. */
+  async stop(): Promise<void> {
+    this.#isStopped = true
+    await this.#worker.terminate()
+  }
+
+  #startThread(): Worker {
+    const worker = new Worker(program, { workerData: this.#untilNs, execArgv: [] })
     worker.unref()
     worker.on('message', (message: PetReport) => {
-      if (message.kind === 'failed') onFailure(message.code)
-      else if (message.kind === 'countdown') reportCountdown?.(message.isStuck)
-      else isReady = true
+      if (message.kind === 'failed') this.#options.onFailure(message.code)
+      else if (message.kind === 'countdown') this.#onCountdown?.(message.isStuck)
+      else this.#isReady = true
     })
     let cause: unknown = 'no error'
     worker.on('error', (error) => (cause = error))
     worker.on('exit', () => {
-      if (isStopped) return
-      isReady = false
-      onEnd(cause)
-      setTimeout(() => isStopped || begin(), BEGIN_RETRY_MS).unref()
+      if (this.#isStopped) return
+      this.#isReady = false
+      this.#options.onEnd(cause)
+      setTimeout(() => this.#isStopped || (this.#worker = this.#startThread()), RESTART_DELAY_MS).unref()
     })
-    if (task) worker.postMessage(task, [])
-  }
-  begin()
-
-  return {
-    isReady: () => isReady || isStopped,
-    start: (next, onCountdown) => {
-      reportCountdown = onCountdown
-      task = next
-      worker.postMessage(next, [])
-    },
-    allowUntil: (untilMs) => {
-      Atomics.store(untilNs, 0, Number.isFinite(untilMs) ? BigInt(Math.floor(untilMs * NS_IN_MS)) + aheadNs : 0n)
-    },
-    stop: async () => {
-      isStopped = true
-      await worker.terminate()
-    },
+    if (this.#task) worker.postMessage(this.#task, [])
+    return worker
   }
 }
 

@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
-import { createContainment } from './containment.ts'
+import { Containment } from './containment.ts'
 import { type ContainmentConfiguration, whyBlind } from './pod-visibility.ts'
 
 const OWN = '11111111-2222-4333-8444-555555555555'
@@ -89,7 +89,7 @@ test('a kubelet’s directory elsewhere, and the usual one empty: neither pause 
   makeCgroup(podCgroup(OTHER), { populated: 1 })
   mkdirSync(join(folder, 'unused/pods'), { recursive: true })
   let asked = 0
-  const containment = createContainment(
+  const containment = new Containment(
     { ...configuration, kubeletDirectory: join(folder, 'unused') },
     // Time that passes by looks, not by the clock.
     {
@@ -102,6 +102,6 @@ test('a kubelet’s directory elsewhere, and the usual one empty: neither pause 
   const blind = { isVerified: false, unverified: [{ podUid: 'node', reason: expect.stringMatching(/--root-dir/) }] }
   expect(await containment.pause()).toMatchObject(blind)
   expect(await containment.kill()).toMatchObject(blind)
-  await expect(containment.alive()).rejects.toThrow(/--root-dir/)
+  await expect(containment.pods.alive()).rejects.toThrow(/--root-dir/)
   containment.stop()
 })

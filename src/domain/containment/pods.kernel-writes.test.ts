@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { trackKernelWrites } from './pods.ts'
+import { KernelWrites } from './pods.ts'
 
 const ofPod = [{ name: 'pvc-1', podUid: 'one' }]
 const staged = [{ name: 'pvc-1', podUid: undefined }]
@@ -10,14 +10,14 @@ test.each([
   { isHeldSinceBoot: true, hasRun: true, pending: 1 },
   { isHeldSinceBoot: false, hasRun: false, pending: 1 },
 ])('a mount is harmless only if nothing has run on it since the boot: %o', async ({ isHeldSinceBoot, hasRun, pending }) => {
-  const writes = trackKernelWrites({ mayHaveRun: async () => hasRun }, isHeldSinceBoot)
+  const writes = new KernelWrites({ mayHaveRun: async () => hasRun }, isHeldSinceBoot)
   await writes.noteUnstarted(pods)
   expect(writes.pending(ofPod)).toHaveLength(pending)
   expect(writes.pending(staged)).toHaveLength(pending)
 })
 
 test('a volume that is mounted for a held pod on an emptied node is harmless until the node resumes', async () => {
-  const writes = trackKernelWrites({ mayHaveRun: async () => false }, false)
+  const writes = new KernelWrites({ mayHaveRun: async () => false }, false)
   writes.pending([])
   await writes.noteUnstarted(pods)
   expect(writes.pending(ofPod)).toEqual([])
@@ -27,7 +27,7 @@ test('a volume that is mounted for a held pod on an emptied node is harmless unt
 
 test('a pod without a cgroup has not started, but may do so later', async () => {
   const answers = [undefined, true]
-  const writes = trackKernelWrites({ mayHaveRun: async () => answers.shift() }, true)
+  const writes = new KernelWrites({ mayHaveRun: async () => answers.shift() }, true)
   await writes.noteUnstarted(pods)
   expect(writes.pending(ofPod)).toEqual([])
   await writes.noteUnstarted(pods)

@@ -6,7 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { createOwnPod, OWN_POD_UID } from '../../../test/support/own-pod.ts'
 import type { Drbd } from '../drbd/drbdsetup.ts'
-import { podsInGrip, type PodsOptions } from './pods.ts'
+import { Pods, type PodsOptions } from './pods.ts'
 import { processGroupGrip } from './process-group.ts'
 
 /** @param openIn the pod that has an open volume */
@@ -23,7 +23,9 @@ function nodeWith(directories: readonly string[], openIn?: string, options: Pods
   for (const path of [...directories.map((name) => join(kubeletDirectory, 'pods', name)), ...inherited.map((use) => use.path)])
     mkdirSync(path, { recursive: true })
   const configuration = { form: 'processGroup', kubeletDirectory, cgroupRoot: '/nowhere', podUid: OWN_POD_UID, localDrivers: [] } as const
-  return { ...podsInGrip(grip, configuration, { ...options, volumeMemory: { inherited, save: () => undefined } }), kubeletDirectory }
+  return Object.assign(new Pods(grip, configuration, { ...options, volumeMemory: { inherited, save: () => undefined } }), {
+    kubeletDirectory,
+  })
 }
 
 const LAUNCHER = 'vm/volumes/kubernetes.io~empty-dir/libvirt-runtime'
@@ -46,7 +48,7 @@ test.each([
 ])('after a kill, a node with the pods %j is empty: %s', async (directories, isEmpty) => {
   const pods = nodeWith(directories)
   await pods.contain('killed', () => true)
-  expect(pods.isEmpty()).toBe(isEmpty)
+  expect(pods.isEmpty).toBe(isEmpty)
 })
 
 test('a node is no longer empty once a pod is found, even if the rest of that pass fails', async () => {
@@ -56,7 +58,7 @@ test('a node is no longer empty once a pod is found, even if the rest of that pa
   mkdirSync(join(pods.kubeletDirectory, 'pods', LAUNCHER), { recursive: true })
   Object.assign(grip, { survey: async () => 'the cgroups cannot be read' })
   await pods.contain('killed', () => true)
-  expect(pods.isEmpty()).toBe(false)
+  expect(pods.isEmpty).toBe(false)
 })
 
 test.each([
@@ -68,5 +70,5 @@ test.each([
 ])('whether the VMs are on DRBD, with %s', async (_, directories, openIn, isOnDrbd) => {
   const pods = nodeWith(directories, openIn)
   await pods.notice()
-  expect(pods.areVmsOnDrbd()).toBe(isOnDrbd)
+  expect(pods.areVmsOnDrbd).toBe(isOnDrbd)
 })

@@ -2,6 +2,7 @@
 import { lstat, readFile } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { resourceOfHandle } from '../../lib/kubernetes/volumes.ts'
+import { messageOf } from '../../lib/problem.ts'
 import { commandLine } from '../drbd/commands.ts'
 import type { Drbd } from '../drbd/drbdsetup.ts'
 import { planDemotion } from '../drbd/loser.ts'
@@ -20,7 +21,7 @@ export interface PodsOptions {
   readonly drbd?: Drbd
   /** The boot guard held every pod, and the node has had no permit in this boot. */
   readonly isHeldSinceBoot?: boolean
-  /** See `trackKernelWrites`. */
+  /** False while the survivors may rely on this node's reset. */
   readonly mayKeepHeldMounts?: () => boolean
   readonly kernelFiles?: KernelFiles | undefined
   readonly volumeMemory?: VolumeMemory
@@ -28,26 +29,6 @@ export interface PodsOptions {
   readonly onPausedForKill?: () => void
   /** Volumes whose pods must be paused although this node has a permit. */
   readonly pausedVolumes?: () => readonly DrbdVolume[]
-}
-
-export interface Pods {
-  /** Returns what is not contained, or nothing if the call was superseded. */
-  readonly contain: (wanted: 'paused' | 'killed', isCurrent: () => boolean) => Promise<readonly Unverified[]>
-  readonly thaw: (mayResume: () => boolean) => Promise<{ readonly isResumed: boolean; readonly failed: readonly Unverified[] }>
-  /** Pauses the pods of `pausedVolumes`, and resumes those that are paused for no other reason. Returns the failures. */
-  readonly pauseVolumeUsers: (mayResume: () => boolean) => Promise<readonly Unverified[]>
-  /** Whether any pod is paused for one of its volumes, or should be. */
-  readonly hasPausedVolumes: () => boolean
-  /** Call at every look while nothing is contained. It reads pods and volumes now and then, so that none can hide later. Never rejects. */
-  readonly notice: () => Promise<void>
-  /** As last seen. */
-  readonly openVolumes: () => readonly OpenVolume[]
-  /** Whether the last pause or kill found no workload in the kubelet's directory. */
-  readonly isEmpty: () => boolean
-  /** Whether the node had open volumes when it last ran freely, and none of its VMs needs the timed proof: each has a shared volume, and none an open one. */
-  readonly areVmsOnDrbd: () => boolean
-  /** Rejects if the agent is blind. */
-  readonly alive: () => Promise<readonly string[]>
 }
 
 const NOTICE_EACH = 10
@@ -59,103 +40,127 @@ async function hasOnlyDrbdVms(found: readonly Workload[], open: readonly OpenVol
   return vms.every(({ podUid, volumePaths }) => volumePaths.length > 0 && !open.some((one) => one.podUid === podUid))
 }
 
-/** A pod that serves storage mounts it in its own namespace, which ends with its last process. */
-async function servedVolumes(
-  found: readonly Workload[],
-  isServing: PodsOptions['isServing'],
-  isAlive: (workload: Workload) => Promise<boolean>,
-): Promise<readonly OpenVolume[]> {
-  const served: OpenVolume[] = []
-  for (const workload of found.filter(({ podUid }) => isServing?.(podUid) === true))
-    if (await isAlive(workload)) served.push({ name: `the storage that pod ${workload.podUid} serves`, podUid: workload.podUid })
-  return served
-}
+export class Pods {
+  /** As last seen. */
+  openVolumes: readonly OpenVolume[] = []
+  /** Whether the last pause or kill found no workload in the kubelet's directory. */
+  isEmpty = false
+  /** Whether the node had open volumes when it last ran freely, and none of its VMs needs the timed proof: each has a shared volume, and none an open one. */
+  areVmsOnDrbd = false
+  readonly #grip: Grip
+  readonly #configuration: ContainmentConfiguration
+  readonly #options: PodsOptions
+  readonly #findWorkloads
+  readonly #findVolumes
+  readonly #writes: KernelWrites
+  #demote
+  #notices = 0
+  #pausedForVolume = new Set<string>()
 
-export function podsInGrip(grip: Grip, configuration: ContainmentConfiguration, options: PodsOptions): Pods {
-  const { isExempt, isServing, drbd, isHeldSinceBoot = false } = options
-  let asked = 0
-  let isEmpty = false
-  let areVmsOnDrbd = false
-  let demote = createDemotion(drbd)
-  let open: readonly OpenVolume[] = []
-  const findVolumes = openVolumeFinder(configuration, options.kernelFiles, options.volumeMemory)
-  const writes = trackKernelWrites(grip, isHeldSinceBoot, options.mayKeepHeldMounts)
-  const find = workloadFinder({ ...configuration, isServing })
-  const workloads = async () => (await find()).filter(({ podUid }) => podUid !== configuration.podUid && isExempt?.(podUid) !== true)
-  const volumesOf = async (found: readonly Workload[], isAlive: (workload: Workload) => Promise<boolean>) => {
-    const served = await servedVolumes(found, isServing, isAlive)
-    return [...(await findVolumes(found)), ...served]
+  constructor(grip: Grip, configuration: ContainmentConfiguration, options: PodsOptions) {
+    this.#grip = grip
+    this.#configuration = configuration
+    this.#options = options
+    this.#findWorkloads = workloadFinder({ ...configuration, isServing: options.isServing })
+    this.#findVolumes = openVolumeFinder(configuration, options.kernelFiles, options.volumeMemory)
+    this.#writes = new KernelWrites(grip, options.isHeldSinceBoot === true, options.mayKeepHeldMounts)
+    this.#demote = createDemotion(options.drbd)
   }
-  const readVolumes = async (): Promise<void> => {
-    const found = await workloads()
-    open = await volumesOf(found, async () => true)
-    areVmsOnDrbd = open.length > 0 && (await hasOnlyDrbdVms(found, open))
+
+  /** Returns what is not contained, or nothing if the call was superseded. */
+  async contain(wanted: 'paused' | 'killed', isCurrent: () => boolean): Promise<readonly Unverified[]> {
+    const found = await this.#workloads()
+    this.isEmpty = found.length === 0
+    const reason = await this.#grip.survey()
+    if (reason !== undefined) return [{ podUid: 'node', reason }]
+    // A delayed pass must not pause pods that were resumed meanwhile.
+    if (!isCurrent()) return []
+    const paused = await pauseAll(this.#grip, found)
+    await this.#writes.noteUnstarted(found)
+    const judge = async (running: readonly Unverified[]): Promise<readonly Unverified[]> => {
+      this.openVolumes = await this.#volumesOf(found, this.#hasProcesses)
+      const contained = [...running, ...this.#writes.pending(this.openVolumes).map(stillOpen)]
+      // Checked last, so that a blind agent still contains the pods that it sees.
+      const blind = await whyBlind(this.#configuration)
+      return blind === undefined ? contained : [...contained, { podUid: 'node', reason: blind }]
+    }
+    const killing = wanted === 'killed' && Promise.all([killAll(this.#grip, found), this.#demote()]).then((both) => both.flat())
+    if (killing && (await isSlow(killing)) && (await judge(paused)).length === 0 && isCurrent()) this.#options.onPausedForKill?.()
+    const left = await judge(killing ? await killing : paused)
+    return isCurrent() ? left : []
   }
-  const hasProcesses = async (workload: Workload) => (await grip.whyNotGone(workload)) !== undefined
-  let pausedForVolume = new Set<string>()
-  const volumeUsers = (found: readonly Workload[]) =>
-    usersOf(options.pausedVolumes?.() ?? [], found, configuration.kubeletDirectory, options.kernelFiles?.mountinfo)
-  return {
-    hasPausedVolumes: () => pausedForVolume.size > 0 || (options.pausedVolumes?.().length ?? 0) > 0,
-    pauseVolumeUsers: async (mayResume) => {
-      const [found] = await Promise.all([workloads(), grip.survey()])
-      const users = await volumeUsers(found)
-      const released = found.filter((workload) => pausedForVolume.has(workload.podUid) && !users.includes(workload))
-      pausedForVolume = new Set([...users, ...released].map(({ podUid }) => podUid))
-      const running = await pauseAll(grip, users)
-      const { isResumed, failed } = await resumeAll(grip, released, mayResume)
-      if (isResumed && failed.length === 0) for (const { podUid } of released) pausedForVolume.delete(podUid)
-      return [...running.filter(({ waitsFor }) => waitsFor === undefined), ...failed]
-    },
-    contain: async (wanted, isCurrent) => {
-      const found = await workloads()
-      isEmpty = found.length === 0
-      const reason = await grip.survey()
-      if (reason !== undefined) return [{ podUid: 'node', reason }]
-      // A delayed pass must not pause pods that were resumed meanwhile.
-      if (!isCurrent()) return []
-      const paused = await pauseAll(grip, found)
-      await writes.noteUnstarted(found)
-      const judge = async (running: readonly Unverified[]): Promise<readonly Unverified[]> => {
-        open = await volumesOf(found, hasProcesses)
-        const contained = [...running, ...writes.pending(open).map(stillOpen)]
-        // Checked last, so that a blind agent still contains the pods that it sees.
-        const blind = await whyBlind(configuration)
-        return blind === undefined ? contained : [...contained, { podUid: 'node', reason: blind }]
-      }
-      const killing = wanted === 'killed' && Promise.all([killAll(grip, found), demote()]).then((both) => both.flat())
-      if (killing && (await isSlow(killing)) && (await judge(paused)).length === 0 && isCurrent()) options.onPausedForKill?.()
-      const left = await judge(killing ? await killing : paused)
-      return isCurrent() ? left : []
-    },
-    thaw: async (mayResume) => {
-      isEmpty = false
-      writes.onResume()
-      demote = createDemotion(drbd)
-      try {
-        const found = await workloads()
-        if (found.length > 0) await grip.survey()
-        const users = await volumeUsers(found)
-        for (const { podUid } of users) pausedForVolume.add(podUid)
-        const others = found.filter((workload) => !users.includes(workload))
-        return await resumeAll(grip, others, mayResume)
-      } catch (error) {
-        return { isResumed: false, failed: [{ podUid: 'node', reason: error instanceof Error ? error.message : String(error) }] }
-      }
-    },
-    notice: async () => {
-      if (asked++ % NOTICE_EACH === 0) await readVolumes().catch(() => undefined)
-    },
-    openVolumes: () => open,
-    areVmsOnDrbd: () => areVmsOnDrbd,
-    isEmpty: () => isEmpty,
-    alive: async () => {
-      const found = await workloads()
-      const reason = (await grip.survey()) ?? (await whyBlind(configuration))
-      if (reason !== undefined) throw new Error(reason)
-      const states = await Promise.all(found.map(async (workload) => ({ workload, isAlive: await hasProcesses(workload) })))
-      return states.filter(({ isAlive }) => isAlive).map(({ workload }) => workload.podUid)
-    },
+
+  async thaw(mayResume: () => boolean): ReturnType<typeof resumeAll> {
+    this.isEmpty = false
+    this.#writes.onResume()
+    this.#demote = createDemotion(this.#options.drbd)
+    try {
+      const found = await this.#workloads()
+      if (found.length > 0) await this.#grip.survey()
+      const users = await this.#volumeUsers(found)
+      for (const { podUid } of users) this.#pausedForVolume.add(podUid)
+      const others = found.filter((workload) => !users.includes(workload))
+      return await resumeAll(this.#grip, others, mayResume)
+    } catch (error) {
+      return { isResumed: false, failed: [{ podUid: 'node', reason: messageOf(error) }] }
+    }
+  }
+
+  /** Whether any pod is paused for one of its volumes, or should be. */
+  hasPausedVolumes(): boolean {
+    return this.#pausedForVolume.size > 0 || (this.#options.pausedVolumes?.().length ?? 0) > 0
+  }
+
+  /** Pauses the pods of `pausedVolumes`, and resumes those that are paused for no other reason. Returns the failures. */
+  async pauseVolumeUsers(mayResume: () => boolean): Promise<readonly Unverified[]> {
+    const [found] = await Promise.all([this.#workloads(), this.#grip.survey()])
+    const users = await this.#volumeUsers(found)
+    const released = found.filter((workload) => this.#pausedForVolume.has(workload.podUid) && !users.includes(workload))
+    this.#pausedForVolume = new Set([...users, ...released].map(({ podUid }) => podUid))
+    const running = await pauseAll(this.#grip, users)
+    const { isResumed, failed } = await resumeAll(this.#grip, released, mayResume)
+    if (isResumed && failed.length === 0) for (const { podUid } of released) this.#pausedForVolume.delete(podUid)
+    return [...running.filter(({ waitsFor }) => waitsFor === undefined), ...failed]
+  }
+
+  /** Call it at every check while nothing is contained. It reads pods and volumes now and then, so that none can hide later. */
+  async notice(): Promise<void> {
+    if (this.#notices++ % NOTICE_EACH !== 0) return
+    try {
+      const found = await this.#workloads()
+      this.openVolumes = await this.#volumesOf(found, async () => true)
+      this.areVmsOnDrbd = this.openVolumes.length > 0 && (await hasOnlyDrbdVms(found, this.openVolumes))
+    } catch {
+      // The last reading stays. A pause or kill reports the cause.
+    }
+  }
+
+  /** The uids of workloads that have processes, paused or not. Rejects if the agent is blind. */
+  async alive(): Promise<readonly string[]> {
+    const found = await this.#workloads()
+    const reason = (await this.#grip.survey()) ?? (await whyBlind(this.#configuration))
+    if (reason !== undefined) throw new Error(reason)
+    const areAlive = await Promise.all(found.map(this.#hasProcesses))
+    return found.filter((_, index) => areAlive[index]).map(({ podUid }) => podUid)
+  }
+
+  readonly #hasProcesses = async (workload: Workload): Promise<boolean> => (await this.#grip.whyNotGone(workload)) !== undefined
+
+  async #workloads(): Promise<readonly Workload[]> {
+    return (await this.#findWorkloads()).filter(({ podUid }) => podUid !== this.#configuration.podUid && !this.#options.isExempt?.(podUid))
+  }
+
+  /** A pod that serves storage mounts it in its own namespace, which ends with its last process. */
+  async #volumesOf(found: readonly Workload[], isAlive: (workload: Workload) => Promise<boolean>): Promise<readonly OpenVolume[]> {
+    const served: OpenVolume[] = []
+    for (const workload of found.filter(({ podUid }) => this.#options.isServing?.(podUid) === true))
+      if (await isAlive(workload)) served.push({ name: `the storage that pod ${workload.podUid} serves`, podUid: workload.podUid })
+    return [...(await this.#findVolumes(found)), ...served]
+  }
+
+  #volumeUsers(found: readonly Workload[]): Promise<readonly Workload[]> {
+    const { pausedVolumes, kernelFiles } = this.#options
+    return usersOf(pausedVolumes?.() ?? [], found, this.#configuration.kubeletDirectory, kernelFiles?.mountinfo)
   }
 }
 
@@ -183,7 +188,7 @@ async function resumeAll(
     try {
       await grip.resume(workload)
     } catch (error) {
-      failed.push({ podUid: workload.podUid, reason: reasonOf(error) })
+      failed.push({ podUid: workload.podUid, reason: messageOf(error) })
     }
   }
   return { isResumed: mayResume(), failed }
@@ -205,14 +210,12 @@ async function collect(
   workloads: readonly Workload[],
   why: (workload: Workload) => Promise<string | undefined>,
 ): Promise<readonly Unverified[]> {
-  const reasons = await Promise.all(workloads.map((workload) => why(workload).catch(reasonOf)))
+  const reasons = await Promise.all(workloads.map((workload) => why(workload).catch(messageOf)))
   return workloads.flatMap(({ podUid }, index) => {
     const reason = reasons[index]
     return reason === undefined ? [] : [{ podUid, reason }]
   })
 }
-
-const reasonOf = (error: unknown): string => (error instanceof Error ? error.message : String(error))
 
 // Killing: the pods that can write shared storage are gone, and DRBD is Secondary (docs/protocol/containment.md, docs/protocol/freeze-mode.md, "On a loser").
 
@@ -262,48 +265,42 @@ async function demoteAll(drbd: Drbd): Promise<readonly Unverified[]> {
   return left.flat()
 }
 
-// Which open volumes may hold writes: all of them, unless no pod has run on any since they were opened.
-
-export interface KernelWrites {
-  /** Call after the pods were frozen and before they are killed: dying takes CPU time, which would count as having run. */
-  readonly noteUnstarted: (workloads: readonly Workload[]) => Promise<void>
-  /** Call while the node is contained. */
-  readonly pending: (open: readonly OpenVolume[]) => readonly OpenVolume[]
-  readonly onResume: () => void
-}
-
 /**
- * The kubelet also mounts volumes for pods that are held, after a boot or in quarantine. A reset would only make it mount them again, so
- * the failover waits for the unmount instead.
- *
- * @param isHeldSinceBoot the boot guard held every pod, and the node has had no permit in this boot
- * @param mayKeepHeldMounts false while the survivors may rely on this node's reset
+ * Which open volumes may hold writes: all of them, unless no pod has run on any since they were opened. The kubelet also mounts volumes for
+ * pods that are held, after a boot or in quarantine. A reset would only make it mount them again, so the failover waits for the unmount.
  */
-export function trackKernelWrites(
-  { mayHaveRun }: Pick<Grip, 'mayHaveRun'>,
-  isHeldSinceBoot: boolean,
-  mayKeepHeldMounts = (): boolean => true,
-): KernelWrites {
-  /** The kubelet may mount before it creates the cgroup. Such a pod is checked again at each look. */
-  const unstarted = new Map<string, 'frozen' | 'no-cgroup'>()
-  let isClean = isHeldSinceBoot
-  return {
-    noteUnstarted: async (workloads) => {
-      if (!isClean) return
-      for (const workload of workloads.filter(({ podUid }) => unstarted.get(podUid) !== 'frozen')) {
-        const hasRun = await mayHaveRun(workload)
-        if (hasRun === true) unstarted.delete(workload.podUid)
-        else unstarted.set(workload.podUid, hasRun === false ? 'frozen' : 'no-cgroup')
-      }
-    },
-    pending: (open) => {
-      isClean = open.length === 0 || (isClean && open.every(({ podUid }) => podUid === undefined || unstarted.has(podUid)))
-      return isClean && mayKeepHeldMounts() ? [] : open
-    },
-    onResume: () => {
-      isClean = false
-      unstarted.clear()
-    },
+export class KernelWrites {
+  readonly #grip: Pick<Grip, 'mayHaveRun'>
+  readonly #mayKeepHeldMounts: () => boolean
+  /** The kubelet may mount before it creates the cgroup. Such a pod is examined again at each check. */
+  readonly #unstarted = new Map<string, 'frozen' | 'no-cgroup'>()
+  #isClean: boolean
+
+  constructor(grip: Pick<Grip, 'mayHaveRun'>, isHeldSinceBoot: boolean, mayKeepHeldMounts = (): boolean => true) {
+    this.#grip = grip
+    this.#isClean = isHeldSinceBoot
+    this.#mayKeepHeldMounts = mayKeepHeldMounts
+  }
+
+  /** Call it after the pods were frozen and before they are killed: dying takes CPU time, which would count as having run. */
+  async noteUnstarted(workloads: readonly Workload[]): Promise<void> {
+    if (!this.#isClean) return
+    for (const workload of workloads.filter(({ podUid }) => this.#unstarted.get(podUid) !== 'frozen')) {
+      const hasRun = await this.#grip.mayHaveRun(workload)
+      if (hasRun === true) this.#unstarted.delete(workload.podUid)
+      else this.#unstarted.set(workload.podUid, hasRun === false ? 'frozen' : 'no-cgroup')
+    }
+  }
+
+  /** Call it while the node is contained. */
+  pending(open: readonly OpenVolume[]): readonly OpenVolume[] {
+    this.#isClean = open.length === 0 || (this.#isClean && open.every(({ podUid }) => podUid === undefined || this.#unstarted.has(podUid)))
+    return this.#isClean && this.#mayKeepHeldMounts() ? [] : open
+  }
+
+  onResume(): void {
+    this.#isClean = false
+    this.#unstarted.clear()
   }
 }
 

@@ -2,6 +2,7 @@
 import { spawnSync } from 'node:child_process'
 import { closeSync, constants, openSync, readFileSync, statSync, write, writeSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
+import type { Clock } from '../../lib/time/clock.ts'
 import { deviceNumber } from './open-volumes.ts'
 
 export type WatchdogConfiguration =
@@ -248,8 +249,6 @@ function readText(file: string): string {
   }
 }
 
-// Measures a real watchdog reset. The time since the last pet is saved every few milliseconds, and the next boot reads the last value.
-
 export interface MeasuredReset {
   /** The driver's timeout. */
   readonly timeoutMs: number
@@ -265,80 +264,67 @@ export interface MeasuredReset {
 export interface WatchdogTested {
   readonly node: string
   /** Absent if no watchdog is open. */
-  readonly timeoutMs?: number
+  readonly timeoutMs?: number | undefined
   /** Why it cannot be tested now. */
-  readonly refusal?: string
+  readonly refusal?: string | undefined
   readonly isRunning: boolean
   /** The result of the last test. */
-  readonly measured?: MeasuredReset
-}
-
-export interface WatchdogTrial {
-  /** Nothing may be petted meanwhile. */
-  readonly isRunning: () => boolean
-  /** Call at the last pet. The test ends with the reset, or well after it was due. */
-  readonly begin: (timeoutMs: number) => void
-  /** The result of the last test. */
-  readonly measured: MeasuredReset | undefined
-}
-
-export interface WatchdogTrialOptions {
-  readonly file: string
-  readonly bootId: string
-  readonly nowMs: () => number
-  readonly isoTime: () => string
-  /** Called if no reset came. */
-  readonly onSurvived: (afterMs: number) => void
+  readonly measured?: MeasuredReset | undefined
 }
 
 /** A fixed size lets one write replace the whole file. */
 const FILE_BYTES = 512
-const NOTE_EVERY_MS = 5
-const GIVEN_UP_AFTER_MS = 5_000
+const SAVE_INTERVAL_MS = 5
+const GIVE_UP_AFTER_MS = 5_000
 
-export function createWatchdogTrial({ file, bootId, nowMs, isoTime, onSurvived }: WatchdogTrialOptions): WatchdogTrial {
-  let isRunning = false
-  return {
-    isRunning: () => isRunning,
-    measured: readMeasured(file, bootId),
-    begin: (timeoutMs) => {
-      if (isRunning) return
-      isRunning = true
-      const sinceMs = nowMs()
-      const at = isoTime()
-      const descriptor = openSync(file, constants.O_WRONLY | constants.O_CREAT | constants.O_DSYNC, 0o600)
-      const note = (): void => {
-        const afterMs = Math.round(nowMs() - sinceMs)
-        const isSurvived = afterMs > 2 * timeoutMs + GIVEN_UP_AFTER_MS
-        const text = Buffer.alloc(FILE_BYTES, ' ')
-        text.write(JSON.stringify({ timeoutMs, afterMs, at, bootId, ...(isSurvived && { isSurvived }) }))
-        write(descriptor, text, 0, FILE_BYTES, 0, () => {
-          if (!isSurvived) {
-            setTimeout(note, NOTE_EVERY_MS).unref()
-            return
-          }
-          closeSync(descriptor)
-          isRunning = false
-          onSurvived(afterMs)
-        })
-      }
-      note()
-    },
+/** Measures a real reset. The time since the last pet is saved every few milliseconds, and the next boot reads the last value. */
+export class WatchdogTrial {
+  /** The result of the last test. */
+  readonly measured: MeasuredReset | undefined
+  /** Nothing may be petted meanwhile. */
+  isRunning = false
+  readonly #file: string
+  readonly #bootId: string
+
+  constructor(file: string, bootId: string) {
+    this.#file = file
+    this.#bootId = bootId
+    this.measured = readMeasured(file, bootId)
+  }
+
+  /** Call it at the last pet. The test ends with the reset, or with `onSurvived` well after that was due. */
+  begin(timeoutMs: number, { nowMs, isoTime }: Clock, onSurvived: (afterMs: number) => void): void {
+    if (this.isRunning) return
+    this.isRunning = true
+    const sinceMs = nowMs()
+    const at = isoTime()
+    const descriptor = openSync(this.#file, constants.O_WRONLY | constants.O_CREAT | constants.O_DSYNC, 0o600)
+    const save = (): void => {
+      const afterMs = Math.round(nowMs() - sinceMs)
+      const isSurvived = afterMs > 2 * timeoutMs + GIVE_UP_AFTER_MS
+      const text = Buffer.alloc(FILE_BYTES, ' ')
+      text.write(JSON.stringify({ timeoutMs, afterMs, at, bootId: this.#bootId, ...(isSurvived && { isSurvived }) }))
+      write(descriptor, text, 0, FILE_BYTES, 0, () => {
+        if (!isSurvived) {
+          setTimeout(save, SAVE_INTERVAL_MS).unref()
+          return
+        }
+        closeSync(descriptor)
+        this.isRunning = false
+        onSurvived(afterMs)
+      })
+    }
+    save()
   }
 }
 
 function readMeasured(file: string, bootId: string): MeasuredReset | undefined {
   try {
-    const {
-      bootId: before,
-      timeoutMs,
-      afterMs,
-      at,
-      isSurvived,
-    } = JSON.parse(readFileSync(file, 'utf8')) as MeasuredReset & { readonly bootId: string }
+    const saved = JSON.parse(readFileSync(file, 'utf8')) as MeasuredReset & { readonly bootId: string }
+    const { timeoutMs, afterMs, at, isSurvived } = saved
     if (isSurvived) return { timeoutMs, afterMs, at, isSurvived }
     // In the same boot there has been no reset.
-    return before === bootId || ![timeoutMs, afterMs].every(Number.isSafeInteger) ? undefined : { timeoutMs, afterMs, at }
+    return saved.bootId === bootId || ![timeoutMs, afterMs].every(Number.isSafeInteger) ? undefined : { timeoutMs, afterMs, at }
   } catch {
     return undefined
   }

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { createWatchdogTrial } from './watchdog.ts'
+import { WatchdogTrial } from './watchdog.ts'
 
 let directory = ''
 beforeEach(() => {
@@ -17,20 +17,15 @@ const TIMEOUT_MS = 10_000
 function trialOf(boot: string) {
   const clock = { nowMs: 0 }
   const survived: number[] = []
-  const trial = createWatchdogTrial({
-    file: join(directory, 'watchdog-test.json'),
-    bootId: boot,
-    nowMs: () => clock.nowMs,
-    isoTime: () => '2026-01-01T00:00:00Z',
-    onSurvived: (afterMs) => survived.push(afterMs),
-  })
-  return { clock, survived, trial }
+  const trial = new WatchdogTrial(join(directory, 'watchdog-test.json'), boot)
+  const times = { nowMs: () => clock.nowMs, isoTime: () => '2026-01-01T00:00:00Z' }
+  return { clock, survived, trial, begin: () => trial.begin(TIMEOUT_MS, times as never, (afterMs) => survived.push(afterMs)) }
 }
 
 test('the next boot knows how long the reset took, and this one has none', async () => {
-  const { clock, trial } = trialOf('boot-1')
+  const { clock, trial, begin } = trialOf('boot-1')
   expect(trial.measured).toBeUndefined()
-  trial.begin(TIMEOUT_MS)
+  begin()
   clock.nowMs = 10_020
   await vi.waitFor(() => expect(trialOf('boot-2').trial.measured).toMatchObject({ timeoutMs: TIMEOUT_MS, afterMs: 10_020 }))
   expect(trialOf('boot-1').trial.measured).toBeUndefined()
@@ -38,11 +33,11 @@ test('the next boot knows how long the reset took, and this one has none', async
 })
 
 test('a node that is still there says so, and is petted again', async () => {
-  const { clock, survived, trial } = trialOf('boot-1')
-  trial.begin(TIMEOUT_MS)
-  expect(trial.isRunning()).toBe(true)
+  const { clock, survived, trial, begin } = trialOf('boot-1')
+  begin()
+  expect(trial.isRunning).toBe(true)
   clock.nowMs = 25_001
   await vi.waitFor(() => expect(survived).toEqual([25_001]))
-  expect(trial.isRunning()).toBe(false)
+  expect(trial.isRunning).toBe(false)
   for (const boot of ['boot-1', 'boot-2']) expect(trialOf(boot).trial.measured).toMatchObject({ isSurvived: true })
 })

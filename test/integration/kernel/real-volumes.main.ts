@@ -7,7 +7,7 @@ import { once } from 'node:events'
 import { closeSync, mkdirSync, mkdtempSync, openSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
-import { createContainment } from '../../../src/domain/containment/containment.ts'
+import { Containment } from '../../../src/domain/containment/containment.ts'
 import { isUnmounting } from '../../../src/domain/containment/verification.ts'
 import { statementOf } from '../../../src/consensus/protocol/step.ts'
 import { proofOfNode } from '../../../src/domain/proofs/proofs.ts'
@@ -31,7 +31,7 @@ const staged = join(
 )
 
 createOwnPod(kubeletDirectory)
-const containment = createContainment(
+const containment = new Containment(
   { form: 'processGroup', kubeletDirectory, cgroupRoot: '/nowhere', podUid: OWN_POD_UID, localDrivers: [] },
   { killWithinMs: 20_000, lookEveryMs: 600_000, nowMs: () => performance.now(), onBreach: () => undefined },
 )

@@ -26,7 +26,7 @@ export const ruleMutations = [
     ' && followedTo >= since': '',
     '(isHandingOver(pair) && isShut(reading, pair.lastAction))': 'isHandingOver(pair)',
   }),
-  ...caughtBy(REAL, 'domain/containment/pods.ts', { ', ...writes.pending(open).map(stillOpen)': '' }),
+  ...caughtBy(REAL, 'domain/containment/pods.ts', { ', ...this.#writes.pending(this.openVolumes).map(stillOpen)': '' }),
   ...caughtBy(REAL, 'domain/containment/open-volumes.ts', {
     '...ofPods, ...staged': '...ofPods',
     "['ext4', 'xfs']": '[]',
@@ -39,7 +39,7 @@ export const ruleMutations = [
   }),
   ...caughtBy('src/domain/containment/pods.kernel-writes', 'domain/containment/pods.ts', {
     'isClean = isHeldSinceBoot': 'isClean = true',
-    'unstarted.has(podUid)': 'true',
+    'this.#unstarted.has(podUid)': 'true',
     "hasRun === false ? 'frozen' : 'no-cgroup'": "'frozen'",
   }),
   ...caughtBy('src/domain/containment/containment', 'domain/containment/pods.ts', {
@@ -79,10 +79,12 @@ export const ruleMutations = [
   }),
   ...caughtBy('src/app/agent/guard/watchdog', 'app/agent/guard/watchdog.ts', { '!isStuck && ': '', ' && !measured?.isSurvived': '' }),
   ...caughtBy('src/app/agent/guard/guard.host', 'app/agent/guard/guard.ts', {
-    'clearShutdownMarker(stateDirectory)': '',
-    "options.feed({ kind: 'woke' })": '',
+    "this.#env.feed({ kind: 'woke' })": '',
   }),
-  ...caughtBy('src/app/agent/guard/host-shutdown', 'app/agent/guard/host-shutdown.ts', { '(isAnnounced && ': '(' }),
+  ...caughtBy('src/app/agent/guard/host-shutdown', 'app/agent/guard/host-shutdown.ts', {
+    '(isAnnounced && ': '(',
+    'rmSync(this.#marker, { force: true })': '',
+  }),
   ...caughtBy('test/integration/agent/reinstallation', 'app/agent/lifecycle.ts', { 'isLeft ? SAVE_TIMEOUT_MS : 0': '0' }),
   ...caughtBy('src/app/agent/guard/own-pods.bound-pods', 'app/agent/guard/own-pods.ts', { '[randomUUID(), null]': '[]' }),
   ...caughtBy('src/app/boot-guard/boot-guard', 'app/boot-guard/boot-guard.ts', { "=== 'ECONNREFUSED'": "!== ''" }),
@@ -121,7 +123,7 @@ export const ruleMutations = [
     'state.durable.bootId !== state.self.bootId': 'false',
     'isAcked(state, nowMs)': 'false',
   }),
-  ...caughtBy('src/app/agent/guard/guard.test', 'domain/containment/pods.ts', { ' && mayKeepHeldMounts()': '' }),
+  ...caughtBy('src/app/agent/guard/guard.test', 'domain/containment/pods.ts', { ' && this.#mayKeepHeldMounts()': '' }),
   ...caughtBy('src/app/agent/genesis/introduce', 'app/agent/genesis/introduce.ts', {
     ' || published.permittedIn !== identity.permittedIn': '',
     'savedBoot !== bootId': 'true',
@@ -132,8 +134,8 @@ export const ruleMutations = [
   ...caughtBy('src/domain/failover/plan/plan.shutdown', 'domain/failover/plan/vm.ts', {
     ' && record.phaseBefore !== NODE_SHUTDOWN_PHASE': '',
   }),
-  ...caughtBy('src/app/agent/guard/watchdog', 'app/agent/guard/watchdog.ts#createPetting', {
-    '!watchdog || !mayStateWatchdog(options)': '!watchdog',
+  ...caughtBy('src/app/agent/guard/watchdog', 'app/agent/guard/watchdog.ts#NodeWatchdog', {
+    '!device || !mayStateWatchdog(this.#env)': '!device',
   }),
   ...caughtBy('src/domain/drbd/runtime/host', 'domain/drbd/execute.ts#CommandRunner', { '!isWrongNamespace(refused)': 'true' }),
   ...caughtBy('src/domain/drbd/runtime/storage-status', 'domain/drbd/runtime/storage-status.ts#storageStatus', {
@@ -221,12 +223,12 @@ export const ruleMutations = [
     ' || statement?.isLeaving !== false': '',
   }),
   ...caughtBy('src/domain/containment/cgroup.test', 'domain/containment/cgroup.ts#cgroupGrip', { "freeze.trim() === '1'": 'false' }),
-  ...caughtBy('src/app/agent/guard/long-grace', 'app/agent/guard/long-grace.ts#watchLongGrace', {
+  ...caughtBy('src/app/agent/guard/long-grace', 'app/agent/guard/long-grace.ts#LongGrace', {
     'mayRelease && evictionMs': 'evictionMs',
     'evictionMs >= LONG_GRACE_MS': 'true',
-    'isFreezeMode && isAllowed': 'isAllowed',
+    'this.#isFreezeMode && isAllowed': 'isAllowed',
     'configuration.containment.unmountGraceMs !== undefined': 'false',
-    '!options.areVmsOnDrbd()': 'false',
+    '!this.#pods.areVmsOnDrbd': 'false',
     'hasAsynchronousDatastore(configuration)': 'false',
   }),
   ...caughtBy('src/app/agent/guard/long-grace', 'domain/drbd/replicas/site-mode.ts#isSiteInFreezeMode', {

@@ -13,8 +13,8 @@ import type { Env } from '../../../domain/env.ts'
 import type { FenceEvidence } from '../../../domain/failover/fence/fence.ts'
 import { Rejoining } from '../../../domain/unfence/rejoining.ts'
 import { Unfencing, type UnfencingPorts } from '../../../domain/unfence/unfencing.ts'
-import { createWritten, type Written } from '../requests/cluster-requests.ts'
-import { createPolicyLook, type PolicyLook } from '../requests/policies.ts'
+import { ClusterRequests } from '../requests/cluster-requests.ts'
+import { PolicyCheck } from '../requests/policies.ts'
 import { evidenceOfLife } from '../requests/request.ts'
 import { type FailoverPorts, Failovers } from './failovers.ts'
 import { FencedNodes } from './fenced-nodes.ts'
@@ -34,8 +34,8 @@ export class Coordinator {
   readonly failovers: Failovers
   readonly rejoining: Rejoining
   readonly confirmations: ConfirmationRelay
-  readonly requests: Written
-  readonly policies: PolicyLook
+  readonly requests: ClusterRequests
+  readonly policies: PolicyCheck
   readonly #env: Env
   readonly #unfencing: Unfencing
   readonly #fencedNodes: FencedNodes
@@ -50,9 +50,8 @@ export class Coordinator {
     this.#fencedNodes = new FencedNodes(env, this.failovers, this.#unfencing, () => this.review())
     this.rejoining = new Rejoining(env, ports.returnPolicy, this.#unfencing, () => this.failovers.epochs())
     this.confirmations = new ConfirmationRelay(env, ports.send)
-    this.policies = createPolicyLook(env)
-    const { isDryRun } = env.configuration
-    this.requests = createWritten({ ...env, isDryRun, reported: ports.reported, onUnfenceWritten: () => this.onRequestWritten() })
+    this.policies = new PolicyCheck(env)
+    this.requests = new ClusterRequests({ ...env, reported: ports.reported, onUnfenceWritten: () => this.onRequestWritten() })
   }
 
   /** Whether this agent may start work now. */
@@ -68,7 +67,7 @@ export class Coordinator {
     this.#noticeApi()
     this.#unfencing.review(isActive)
     this.rejoining.review(isActive)
-    this.policies.review()
+    if (state().process.isApiReachable) this.policies.poll.runIfDue()
     this.confirmations.review()
     this.requests.review()
     for (const storage of this.failovers.storages) storage.review?.(isActive)

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { agent } from '../../../../test/support/protocol-states.ts'
 import { bootId } from '../../../consensus/protocol/ids.ts'
-import { identityOf, introduceAgent, type IntroduceOptions } from './introduce.ts'
+import { identityOf, Introduction } from './introduce.ts'
 
 test('an agent with an empty state directory does not claim a permit in this boot', () => {
   expect(identityOf(agent('b1', { isDiskEmpty: true, boot: 'boot2' }).state, '1.0.0')).not.toHaveProperty('permittedIn')
@@ -12,9 +12,8 @@ test('the first permit after a reboot is published immediately, even right after
   const { state } = agent('b1', { boot: 'boot2' })
   const published: string[] = []
   const stopping = new AbortController()
-  await introduceAgent({
+  const env = {
     client: { get: async () => ({}), patchMerge: async (_: string, patch: object) => published.push(JSON.stringify(patch)) },
-    self: state.self,
     state: () => state,
     nowMs: () => state.epoch.learnedAtMs + 1,
     sleep: async () => {
@@ -23,6 +22,7 @@ test('the first permit after a reboot is published immediately, even right after
       Object.assign(state.durable, { bootId: bootId('boot2') })
     },
     signal: stopping.signal,
-  } as unknown as IntroduceOptions)
+  }
+  await new Introduction(env as never, {} as never, {} as never, { version: '1.0.0', leftoverBootGuard: undefined, wallMs: Date.now }).run()
   expect(published).toEqual([expect.stringContaining('boot1'), expect.stringContaining('boot2')])
 })

@@ -2,25 +2,20 @@
 import { setupOf } from '../../../consensus/protocol/agreement.ts'
 import { isMember } from '../../../consensus/protocol/contact.ts'
 import { epoch } from '../../../consensus/protocol/ids.ts'
-import type { Input, State } from '../../../consensus/protocol/state.ts'
+import type { State } from '../../../consensus/protocol/state.ts'
+import type { Env } from '../../../domain/env.ts'
 import { fencedEpoch } from '../../../domain/failover/fence/taints.ts'
-import type { KubeClient } from '../../../lib/kubernetes/client.ts'
 import { listNodes } from '../../../lib/kubernetes/node.ts'
-import type { Log } from '../../../lib/observe/log.ts'
+import { messageOf } from '../../../lib/problem.ts'
+import type { Network } from '../peers/network.ts'
 import { type AgentIdentity, agentsOn, type NodeAgent, publishIdentity, readGenesis, readRollCall } from '../state/membership-source.ts'
-import { type AnsweringOptions, createAnswering } from './roll-call.ts'
+import type { RollCallAnswers } from './roll-call.ts'
 
-export interface IntroduceOptions extends AnsweringOptions {
-  readonly client: KubeClient
-  readonly namespace: string
+interface Installation {
+  readonly version: string
   /** See `AgentIdentity`. */
   readonly leftoverBootGuard: string | undefined
-  readonly version: string
   readonly wallMs: () => number
-  readonly feed: (input: Input) => void
-  readonly sleep: (ms: number) => Promise<void>
-  readonly signal: AbortSignal
-  readonly log: Log
 }
 
 const LOOK_EVERY_MS = 2_000
@@ -41,81 +36,90 @@ export function identityOf(state: State, version: string, hasExited = false): Ag
   return { incarnation, addresses, version, setup: { formats, times }, ...(cluster && { cluster }), exitedIn, ...permitted }
 }
 
-/** Converts the time once, so that the identity does not change with each reading of the two clocks. */
-function createRaiseTime({ state, nowMs, wallMs }: IntroduceOptions): () => Pick<AgentIdentity, 'raisesFormatAt'> {
-  let last: { readonly dueMs: number; readonly raisesFormatAt: number } | undefined
-  return () => {
-    const dueMs = state().process.newerFormatSinceMs + state().timings.formatRaiseMs
-    if (dueMs === Infinity) return {}
-    if (last?.dueMs !== dueMs) last = { dueMs, raisesFormatAt: Math.floor((wallMs() + dueMs - nowMs()) / 1_000) }
-    return { raisesFormatAt: last.raisesFormatAt }
-  }
-}
+export class Introduction {
+  readonly #env: Env
+  readonly #network: Network
+  readonly #rollCall: RollCallAnswers
+  readonly #installation: Installation
+  #published: AgentIdentity | undefined
+  /** The agents to ask for the membership. */
+  #peers: readonly NodeAgent[] = []
+  #raise: { readonly dueMs: number; readonly raisesFormatAt: number } | undefined
 
-/**
- * Adopts a genesis that names this state directory. Any other may be left over from an earlier installation, and would pause this node for ever, so the agent
- * waits for a member to answer instead. A node that is tainted as fenced must not wait.
- *
- * @returns the agents to ask, if it has listed them
- */
-async function findMembership(
-  { client, namespace, self, feed }: IntroduceOptions,
-  isRare: boolean,
-): Promise<readonly NodeAgent[] | undefined> {
-  const membership = await readGenesis(client, namespace)
-  if (membership && isMember(membership, self.node, self.incarnation)) {
-    feed({ kind: 'genesis', membership })
-    return undefined
+  constructor(env: Env, network: Network, rollCall: RollCallAnswers, installation: Installation) {
+    this.#env = env
+    this.#network = network
+    this.#rollCall = rollCall
+    this.#installation = installation
   }
-  if (!membership && !isRare) return undefined
-  const items = await listNodes(client)
-  if (membership && items.some(({ name, taints }) => name === self.node && fencedEpoch(taints) !== undefined))
-    feed({ kind: 'genesis', membership })
-  return agentsOn(items).filter(({ node, cluster }) => node !== self.node && (membership ?? cluster) !== undefined)
-}
 
-/** Runs until the agent stops. */
-export async function introduceAgent(options: IntroduceOptions): Promise<void> {
-  const { client, self, state, namespace, nowMs, send, log, signal, leftoverBootGuard, version } = options
-  const raiseTime = createRaiseTime(options)
-  const answerRollCall = createAnswering(options)
-  let published: AgentIdentity | undefined
-  let peers: readonly NodeAgent[] = []
-  const publish = async (more: Pick<AgentIdentity, 'rollCall'> = {}): Promise<void> => {
-    const identity = {
-      ...identityOf(state(), version),
-      ...raiseTime(),
-      ...(leftoverBootGuard !== undefined && { leftoverBootGuard }),
-      ...more,
+  /** Runs until the agent stops. */
+  async run(): Promise<void> {
+    const { state, sleep, signal, log } = this.#env
+    for (let tries = 0; !signal.aborted && !state().process.isLeaving; tries++) {
+      const isRare = tries % RARELY_EVERY_TRIES === 0
+      const isCalled = await this.#review(isRare).catch((error: unknown) => {
+        if (isRare) log.warn(`waiting for the API server: ${messageOf(error)}`)
+        return false
+      })
+      await sleep(isCalled ? LOOK_WHILE_CALLED_MS : LOOK_EVERY_MS)
     }
-    const isPressing = published?.cluster === undefined || published.permittedIn !== identity.permittedIn
-    const mayWait = !isPressing && nowMs() - state().epoch.learnedAtMs < PUBLISH_EPOCH_AFTER_MS
-    if (mayWait || JSON.stringify(identity) === JSON.stringify(published)) return
-    await publishIdentity(client, self.node, identity)
-    published = identity
   }
+
   /** @returns whether `roomfence init` is asking */
-  const look = async (isRare: boolean): Promise<boolean> => {
-    if (!published) await publish()
-    if (!state().durable.membership) peers = (await findMembership(options, isRare)) ?? peers
-    if (state().durable.membership) return publish().then(() => false)
-    options.introduce(peers)
-    for (const { node } of peers) {
-      send(node, { kind: 'join', room: self.room, addresses: self.addresses })
-      send(node, { kind: 'want', epoch: epoch(-1) })
+  async #review(isRare: boolean): Promise<boolean> {
+    const { configuration, client, state, log } = this.#env
+    if (!this.#published) await this.#publish()
+    if (!state().durable.membership) await this.#findMembership(isRare)
+    if (state().durable.membership) return this.#publish().then(() => false)
+    const { room, addresses } = state().self
+    this.#network.introduce(this.#peers)
+    for (const { node } of this.#peers) {
+      this.#network.send(node, { kind: 'join', room, addresses })
+      this.#network.send(node, { kind: 'want', epoch: epoch(-1) })
     }
-    const call = await readRollCall(client, namespace)
-    const rollCall = answerRollCall(call)
-    await publish(rollCall && { rollCall })
+    const call = await readRollCall(client, configuration.cluster.namespace)
+    const rollCall = call && this.#rollCall.answer(call)
+    await this.#publish(rollCall && { rollCall })
     if (isRare) log.warn('waiting for genesis: run "roomfence init" once every agent runs')
     return call !== undefined
   }
-  for (let tries = 0; !signal.aborted && !state().process.isLeaving; tries++) {
-    const isRare = tries % RARELY_EVERY_TRIES === 0
-    const isCalled = await look(isRare).catch((error: unknown) => {
-      if (isRare) log.warn(`waiting for the API server: ${error instanceof Error ? error.message : String(error)}`)
-      return false
-    })
-    await options.sleep(isCalled ? LOOK_WHILE_CALLED_MS : LOOK_EVERY_MS)
+
+  /**
+   * Adopts a genesis that names this state directory. Any other may be left over from an earlier installation, and would pause this node
+   * for ever, so the agent waits for a member to answer instead. A node that is tainted as fenced must not wait.
+   */
+  async #findMembership(isRare: boolean): Promise<void> {
+    const { configuration, client, state, feed } = this.#env
+    const { self } = state()
+    const membership = await readGenesis(client, configuration.cluster.namespace)
+    if (membership && isMember(membership, self.node, self.incarnation)) return feed({ kind: 'genesis', membership })
+    if (!membership && !isRare) return
+    const items = await listNodes(client)
+    if (membership && items.some(({ name, taints }) => name === self.node && fencedEpoch(taints) !== undefined))
+      feed({ kind: 'genesis', membership })
+    this.#peers = agentsOn(items).filter(({ node, cluster }) => node !== self.node && (membership ?? cluster) !== undefined)
+  }
+
+  async #publish(more: Pick<AgentIdentity, 'rollCall'> = {}): Promise<void> {
+    const { client, state, nowMs } = this.#env
+    const { version, leftoverBootGuard } = this.#installation
+    const published = this.#published
+    const identity = { ...identityOf(state(), version), ...this.#raiseTime(), ...(leftoverBootGuard && { leftoverBootGuard }), ...more }
+    const isPressing = published?.cluster === undefined || published.permittedIn !== identity.permittedIn
+    const mayWait = !isPressing && nowMs() - state().epoch.learnedAtMs < PUBLISH_EPOCH_AFTER_MS
+    if (mayWait || JSON.stringify(identity) === JSON.stringify(published)) return
+    await publishIdentity(client, state().self.node, identity)
+    this.#published = identity
+  }
+
+  /** Converts the time once, so that the identity does not change with each reading of the two clocks. */
+  #raiseTime(): Pick<AgentIdentity, 'raisesFormatAt'> {
+    const { state, nowMs } = this.#env
+    const dueMs = state().process.newerFormatSinceMs + state().timings.formatRaiseMs
+    if (dueMs === Infinity) return {}
+    if (this.#raise?.dueMs !== dueMs)
+      this.#raise = { dueMs, raisesFormatAt: Math.floor((this.#installation.wallMs() + dueMs - nowMs()) / 1_000) }
+    return { raisesFormatAt: this.#raise.raisesFormatAt }
   }
 }

@@ -1,12 +1,12 @@
 /** Both sides of the roll call of `roomfence init`. Adapter shell. */
 import { randomUUID } from 'node:crypto'
 import type { NodeId } from '../../../consensus/protocol/ids.ts'
-import type { Message } from '../../../consensus/protocol/messages.ts'
-import type { Self, State } from '../../../consensus/protocol/state.ts'
+import type { Env } from '../../../domain/env.ts'
 import type { KubeClient } from '../../../lib/kubernetes/client.ts'
 import { isKubeError } from '../../../lib/kubernetes/errors.ts'
 import { AGENT_ANNOTATION, listNodes } from '../../../lib/kubernetes/node.ts'
 import { realClock, sleep } from '../../../lib/time/clock.ts'
+import type { Network } from '../peers/network.ts'
 import {
   type CalledAgent,
   doAllHear,
@@ -77,45 +77,39 @@ async function removeCall(client: KubeClient, namespace: string, uid: string): P
 
 const uidOf = (object: unknown): string => (object as { readonly metadata: { readonly uid: string } }).metadata.uid
 
-// Answers the roll call of `roomfence init` with the peers that this agent hears. Before that, an agent without a membership sends nothing.
-
-export interface AnsweringOptions {
-  readonly self: Self
-  readonly nowMs: () => number
-  readonly state: () => State
-  readonly introduce: (agents: readonly CalledAgent[]) => void
-  /** When the node's last packet arrived, or -Infinity. */
-  readonly arrivedAtMs: (node: NodeId) => number
-  readonly send: (to: NodeId, message: Message) => void
-  /** The local checks that fail. */
-  readonly failing: () => readonly string[]
-}
-
 /** A killed `init` leaves its roll call behind, so the answers end after this time. */
 const ANSWER_FOR_MS = 60_000
 
-/** Called once a second. @returns undefined if there is nothing to report yet */
-export type AnswerRollCall = (call: RollCall | undefined) => RollCallAnswer | undefined
+/** Answers a roll call with the peers that this agent hears. Before that, an agent without a membership sends nothing. */
+export class RollCallAnswers {
+  readonly #env: Env
+  readonly #network: Network
+  readonly #failingChecks: () => readonly string[]
+  #call = { id: '', sinceMs: 0 }
 
-export function createAnswering({ self, nowMs, state, introduce, arrivedAtMs, send, failing }: AnsweringOptions): AnswerRollCall {
-  let id = ''
-  let sinceMs = 0
-  return (call) => {
-    if (!call) return undefined
-    const now = nowMs()
-    const others = call.agents.filter(({ node }) => node !== self.node)
-    if (call.id !== id) {
-      id = call.id
-      sinceMs = now
-      introduce(others)
+  constructor(env: Env, network: Network, failingChecks: () => readonly string[]) {
+    this.#env = env
+    this.#network = network
+    this.#failingChecks = failingChecks
+  }
+
+  /** Call it once a second. @returns undefined if there is nothing to report yet */
+  answer({ id, agents }: RollCall): RollCallAnswer | undefined {
+    const nowMs = this.#env.nowMs()
+    const { self, process, timings } = this.#env.state()
+    const others = agents.filter(({ node }) => node !== self.node)
+    if (id !== this.#call.id) {
+      this.#call = { id, sinceMs: nowMs }
+      this.#network.introduce(others)
     }
-    if (now - sinceMs > ANSWER_FOR_MS) return undefined
+    const ageMs = nowMs - this.#call.sinceMs
+    if (ageMs > ANSWER_FOR_MS) return undefined
     // Sends the same join request as any node that is not a member.
-    for (const { node } of others) send(node, { kind: 'join', room: self.room, addresses: self.addresses })
-    const { process, timings } = state()
-    const heardAtMs = (node: NodeId): number => Math.max(arrivedAtMs(node), process.contacts.get(node)?.heardAtMs ?? -Infinity)
-    const unheard = others.map(({ node }) => node).filter((node) => now - heardAtMs(node) > timings.detectMs)
+    for (const { node } of others) this.#network.send(node, { kind: 'join', room: self.room, addresses: self.addresses })
+    const heardAtMs = (node: NodeId): number =>
+      Math.max(this.#network.unverifiedAtMs.get(node) ?? -Infinity, process.contacts.get(node)?.heardAtMs ?? -Infinity)
+    const unheard = others.map(({ node }) => node).filter((node) => nowMs - heardAtMs(node) > timings.detectMs)
     // The other agents need time to see the roll call.
-    return unheard.length > 0 && now - sinceMs < timings.detectMs ? undefined : { id, unheard, failing: failing() }
+    return unheard.length > 0 && ageMs < timings.detectMs ? undefined : { id, unheard, failing: this.#failingChecks() }
   }
 }

@@ -19,18 +19,16 @@ export interface ContainingPorts<Pods extends PodContainment> {
   readonly onUnmounting: () => void
 }
 
-export type GuardEnv = Pick<Env, 'configuration' | 'nowMs' | 'state' | 'feed' | 'log' | 'metrics'>
-
 export const CHECK_INTERVAL_MS = 500
 const RESUME_RETRY_MS = 100
 /** The boot guard may freeze one more pod while it exits, so the agent resumes a second time. */
 const SECOND_RESUME_MS = 5_000
 
 export class Containing<Pods extends PodContainment = Containment> {
-  readonly pods: Pods
+  readonly containment: Pods
   /** When a check last found nothing but open volumes in the way. */
   verifiedAtMs = -Infinity
-  readonly #env: GuardEnv
+  readonly #env: Env
   readonly #ports: ContainingPorts<Pods>
   #resumeAtMs = -Infinity
   #isFirstResume = true
@@ -39,10 +37,10 @@ export class Containing<Pods extends PodContainment = Containment> {
   #volumePauseAtMs = -Infinity
   #loggedVolumeFailures = ''
 
-  constructor(env: GuardEnv, ports: ContainingPorts<Pods>) {
+  constructor(env: Env, ports: ContainingPorts<Pods>) {
     this.#env = env
     this.#ports = ports
-    this.pods = ports.openPods({
+    this.containment = ports.openPods({
       onBreach: (result) => {
         const { target, isUnmounting: isKnown } = env.state().process.containment
         if (!isKnown || !isUnmounting(result.unverified))
@@ -67,7 +65,9 @@ export class Containing<Pods extends PodContainment = Containment> {
     metrics.containment.set({ level }, 1)
     if (level === 'none') return void this.#resume()
     const done =
-      level === 'kill' ? Promise.all([this.pods.kill(), this.#ports.distrustReplicas()]).then(([killed]) => killed) : this.pods.pause()
+      level === 'kill'
+        ? Promise.all([this.containment.kill(), this.#ports.distrustReplicas()]).then(([killed]) => killed)
+        : this.containment.pause()
     void done.then(
       (result) => {
         if (result.isSuperseded) return
@@ -92,9 +92,9 @@ export class Containing<Pods extends PodContainment = Containment> {
   pauseVolumeUsers(): void {
     const { configuration, nowMs, log } = this.#env
     // One pass that has not begun yet serves all later changes.
-    if (configuration.isDryRun || this.#pendingVolumePauses > 1 || !this.pods.hasPausedVolumes()) return
+    if (configuration.isDryRun || this.#pendingVolumePauses > 1 || !this.containment.hasPausedVolumes()) return
     this.#pendingVolumePauses += 1
-    void this.pods.pauseVolumeUsers(this.#mayRun).then((failures) => {
+    void this.containment.pauseVolumeUsers(this.#mayRun).then((failures) => {
       this.#pendingVolumePauses -= 1
       this.#volumePauseAtMs = nowMs() + CHECK_INTERVAL_MS
       const text = JSON.stringify(failures)
@@ -112,7 +112,7 @@ export class Containing<Pods extends PodContainment = Containment> {
   async #resume(): Promise<void> {
     const { nowMs, log } = this.#env
     this.#resumeAtMs = Infinity
-    const { isResumed, failed } = await this.pods.resume(this.#mayRun)
+    const { isResumed, failed } = await this.containment.resume(this.#mayRun)
     for (const { podUid, reason } of failed) log.error({ podUid }, `cannot resume a workload, retrying: ${reason}`)
     // The protocol asks only once. Without a retry, a permit gap between two ticks would leave the node paused.
     if (!isResumed || failed.length > 0) this.#resumeAtMs = nowMs() + RESUME_RETRY_MS
@@ -140,7 +140,7 @@ export class Containing<Pods extends PodContainment = Containment> {
     this.#isReportingLate = true
     try {
       if (level === 'kill') await this.#ports.distrustReplicas()
-      if (!isNews() || this.pods.state() !== (level === 'kill' ? 'killed' : 'paused')) return
+      if (!isNews() || this.containment.state() !== (level === 'kill' ? 'killed' : 'paused')) return
       log.warn({ containment: level, isVerified: true }, `${level}: verified at last`)
       feed({ kind: 'contained', level, isVerified: true })
     } catch (error) {

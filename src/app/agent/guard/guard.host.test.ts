@@ -1,20 +1,16 @@
-/** What the guard makes of a soft reboot and a suspend of its host. */
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+/** The guard of a host that was suspended. */
+import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
+import { testEnv } from '../../../../test/support/env.ts'
 import { ackedBy, agent } from '../../../../test/support/protocol-states.ts'
 import { hasPermit } from '../../../consensus/protocol/running.ts'
 import { parseConfiguration } from '../../../domain/config/load.ts'
-import { createLog } from '../../../lib/observe/log.ts'
-import { createMetrics } from '../../../lib/observe/metrics.ts'
-import { createGuard } from './guard.ts'
-import { hostStoppingFile } from './host-shutdown.ts'
+import { PodGuard } from './guard.ts'
 
-function startAfterSoftReboot(nowMs = () => performance.now()) {
+function startGuard(nowMs: () => number) {
   const stateDirectory = mkdtempSync(join(tmpdir(), 'roomfence-guard-'))
-  const marker = hostStoppingFile(stateDirectory)
-  writeFileSync(marker, 'boot1')
   const made = agent('b1')
   const file = {
     node: 'b1',
@@ -24,32 +20,20 @@ function startAfterSoftReboot(nowMs = () => performance.now()) {
     watchdog: { kind: 'none' },
     containment: { form: 'processGroup', kubeletDirectory: stateDirectory, rebootMethod: 'none' },
   }
-  const guard = createGuard({
-    configuration: parseConfiguration(JSON.stringify(file)),
-    client: undefined,
-    drbd: {} as never,
-    distrustReplicas: async () => undefined,
-    elseSecuredUntilMs: () => Infinity,
-    log: createLog('fatal', 'b1'),
-    metrics: createMetrics(),
-    nowMs,
-    state: () => made.state,
-    feed: (input) => void made.give(input, 0),
-  })
+  const stopping = new AbortController()
+  const configuration = parseConfiguration(JSON.stringify(file))
+  const env = testEnv({ configuration, nowMs, state: () => made.state, feed: (input) => void made.give(input, 0), signal: stopping.signal })
+  const guard = new PodGuard(env, { elseSecuredUntilMs: () => Infinity } as never)
   onTestFinished(() => {
-    guard.stop()
+    stopping.abort()
     rmSync(stateDirectory, { recursive: true })
   })
-  return { guard, made, marker }
+  return { guard, made }
 }
-
-test('a new agent removes the marker of the shutdown before it', () => {
-  expect(existsSync(startAfterSoftReboot().marker)).toBe(false)
-})
 
 test('the permit ends when the monotonic clock has fallen behind the boot time', () => {
   let sleptMs = 0
-  const { guard, made } = startAfterSoftReboot(() => performance.now() - sleptMs)
+  const { guard, made } = startGuard(() => performance.now() - sleptMs)
   ackedBy(made, ['a1', 'a2', 'b2'], 0)
   guard.review()
   expect(hasPermit(made.state, 0)).toBe(true)

@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, describe, expect, test, vi } from 'vitest'
 import { stringify } from 'yaml'
+import { testEnv } from '../../../../test/support/env.ts'
 import { mountNfs } from '../../../../test/support/mount-table.ts'
 import { createOwnPod, OWN_POD_UID } from '../../../../test/support/own-pod.ts'
 import { ackedBy, type Agent, agent, fencing, first } from '../../../../test/support/protocol-states.ts'
@@ -16,10 +17,8 @@ import { defaultTimings } from '../../../consensus/protocol/timings.ts'
 import { parseConfiguration } from '../../../domain/config/load.ts'
 import type { Configuration } from '../../../domain/config/schema.ts'
 import type { Drbd } from '../../../domain/drbd/drbdsetup.ts'
-import { createLog } from '../../../lib/observe/log.ts'
-import { createMetrics } from '../../../lib/observe/metrics.ts'
-import { createGuard } from './guard.ts'
-import { createPetting } from './watchdog.ts'
+import { PodGuard } from './guard.ts'
+import { NodeWatchdog } from './watchdog.ts'
 
 const endings: (() => void)[] = []
 afterEach(() => {
@@ -63,14 +62,17 @@ const configurationOf = (directory: string, watchdog: object): Configuration =>
       containment: { form: 'processGroup', kubeletDirectory: join(directory, 'kubelet'), podUid: OWN_POD_UID, rebootMethod: 'none' },
     }),
   )
-const optionsOf = (configuration: Configuration) => ({
-  configuration,
-  client: undefined,
-  drbd: noDrbd,
-  distrustReplicas: () => Promise.resolve(),
-  log: createLog('fatal', 'guard'),
-  metrics: createMetrics(),
-})
+function envOf(given: Parameters<typeof testEnv>[0]) {
+  const stopping = new AbortController()
+  endings.push(() => stopping.abort())
+  const unavailable = () => Promise.reject(new Error('no API server'))
+  return testEnv({ client: { get: unavailable, list: unavailable, create: unavailable } as never, signal: stopping.signal, ...given })
+}
+
+function createGuard({ kernelFiles, elseSecuredUntilMs = () => Infinity, distrustReplicas = async () => {}, ...given }) {
+  const peers = { drbd: noDrbd, pausedVolumes: () => [], reports: () => undefined, elseSecuredUntilMs, distrustReplicas }
+  return new PodGuard(envOf(given), peers, kernelFiles)
+}
 
 /** A fenced node with one pod whose process group cannot be read, so no kill of it is verified; its state takes what the guard feeds. */
 function fencedNode(distrustReplicas: () => Promise<void>) {
@@ -81,9 +83,7 @@ function fencedNode(distrustReplicas: () => Promise<void>) {
   made.give({ kind: 'tick' }, 0)
   const fed: boolean[] = []
   const guard = createGuard({
-    ...optionsOf(configuration),
-    elseSecuredUntilMs: () => Infinity,
-    nowMs: () => performance.now(),
+    configuration,
     state: () => made.state,
     feed: (input: Input) => {
       if (input.kind === 'contained') fed.push(input.isVerified)
@@ -91,7 +91,6 @@ function fencedNode(distrustReplicas: () => Promise<void>) {
     },
     distrustReplicas,
   })
-  endings.push(() => guard.stop())
   return { made, guard, fed, removePod: () => rmSync(pod, { recursive: true }) }
 }
 
@@ -126,16 +125,14 @@ function watchedNode(directory: string, made: Agent, nowMs = () => 100, elseSecu
     for (const effect of made.give(input, nowMs())) if (effect.kind === 'contain') guard.contain(effect.level)
   }
   const guard = createGuard({
-    ...optionsOf(configurationOf(directory, configuration)),
+    configuration: configurationOf(directory, configuration),
     elseSecuredUntilMs,
-    nowMs: () => performance.now(),
     state: () => made.state,
     feed: (input: Input) => {
       fed.push(input)
       give(input)
     },
   })
-  endings.push(() => guard.stop())
   const isFed = (level: string, isVerified: boolean) => () => expect(fed).toContainEqual({ kind: 'contained', level, isVerified })
   return { made, guard, give, fed, written, pets, isFed }
 }
@@ -149,11 +146,11 @@ describe('a watchdog', () => {
     const node = watchedNode(directory, made)
     expect(made.state.process.containment.target).toBe('pause')
     node.guard.review()
-    expect([node.guard.isArmed(), node.fed]).toEqual([false, []])
+    expect([node.guard.watchdog.isArmed(), node.fed]).toEqual([false, []])
     node.guard.contain('pause')
     await vi.waitFor(node.isFed('pause', true), { timeout: 30_000 })
     node.guard.review()
-    expect(node.guard.isArmed()).toBe(true)
+    expect(node.guard.watchdog.isArmed()).toBe(true)
     expect(node.fed).toContainEqual(opened)
     expect(statementOf(made.state, 100).watchdogMs).toBe(10_000)
     expect(node.pets()).toBeGreaterThan(0)
@@ -173,10 +170,10 @@ describe('a watchdog', () => {
     node.guard.contain('pause')
     await vi.waitFor(node.isFed('pause', true), { timeout: 30_000 })
     node.guard.review()
-    expect([node.guard.isArmed(), node.pets()]).toEqual([false, 0])
+    expect([node.guard.watchdog.isArmed(), node.pets()]).toEqual([false, 0])
     securedUntilMs = Infinity
     node.guard.review()
-    expect([node.guard.isArmed(), node.pets() > 0]).toEqual([true, true])
+    expect([node.guard.watchdog.isArmed(), node.pets() > 0]).toEqual([true, true])
   })
 
   test('resets this node for its test in maintenance, and nowhere else', async () => {
@@ -205,12 +202,12 @@ describe('a watchdog', () => {
     node.give({ kind: 'tick' })
     node.guard.review()
     // What runs here is not known to be contained.
-    expect(node.guard.isArmed()).toBe(false)
+    expect(node.guard.watchdog.isArmed()).toBe(false)
     nowMs = defaultTimings.restartGraceMs + 100
     node.give({ kind: 'tick' })
     await vi.waitFor(node.isFed('pause', true), { timeout: 30_000 })
     node.guard.review()
-    expect([node.guard.isArmed(), node.pets() > 0]).toEqual([true, true])
+    expect([node.guard.watchdog.isArmed(), node.pets() > 0]).toEqual([true, true])
   })
 
   test('is neither opened nor stated where the agent does not see the pods of its node, permit or not', async () => {
@@ -221,11 +218,11 @@ describe('a watchdog', () => {
     made.state.epoch.carriedUntilMs = Infinity
     await vi.waitFor(() => expect(node.guard.blindness()).toMatch(/set containment\.kubeletDirectory/), { timeout: 30_000 })
     node.guard.review()
-    expect([node.guard.isArmed(), node.fed]).toMatchObject([false, [{ kind: 'workloads', facts: { isBlind: true } }]])
+    expect([node.guard.watchdog.isArmed(), node.fed]).toMatchObject([false, [{ kind: 'workloads', facts: { isBlind: true } }]])
     createOwnPod(join(directory, 'kubelet'))
     await vi.waitFor(() => expect(node.guard.blindness()).toBeUndefined(), { timeout: 30_000 })
     node.guard.review()
-    expect(node.guard.isArmed()).toBe(true)
+    expect(node.guard.watchdog.isArmed()).toBe(true)
   })
 
   test('is neither opened nor stated while what is contained is not verified', async () => {
@@ -235,7 +232,7 @@ describe('a watchdog', () => {
     node.guard.contain('pause')
     await vi.waitFor(node.isFed('pause', false), { timeout: 30_000 })
     node.guard.review()
-    expect([node.guard.isArmed(), node.pets()]).toEqual([false, 0])
+    expect([node.guard.watchdog.isArmed(), node.pets()]).toEqual([false, 0])
     expect(node.fed).not.toContainEqual(opened)
   })
 
@@ -248,7 +245,7 @@ describe('a watchdog', () => {
     node.give({ kind: 'leaving', isHostStopping: false })
     expect(await node.guard.leave(100)).toBe(false)
     expect(node.written()).not.toContain('V')
-    expect(node.guard.isArmed()).toBe(true)
+    expect(node.guard.watchdog.isArmed()).toBe(true)
   })
 })
 
@@ -260,16 +257,9 @@ describe('a watchdog of a virtual machine', () => {
     const directory = createDirectory()
     const { state } = agent('b1')
     state.epoch.carriedUntilMs = Infinity
-    const petting = createPetting({
-      ...optionsOf(configurationOf(directory, { ...createWatchdog(directory).configuration, inGuest })),
-      nowMs: () => performance.now(),
-      state: () => state,
-      feed: () => undefined,
-      isBlind: () => false,
-      isGuest: () => true,
-      verifiedAtMs: () => -Infinity,
-    })
-    endings.push(() => petting.stop())
+    const configuration = configurationOf(directory, { ...createWatchdog(directory).configuration, inGuest })
+    const ports = { isBlind: () => false, isGuest: () => true, verifiedAtMs: () => -Infinity }
+    const petting = new NodeWatchdog(envOf({ configuration, state: () => state }), ports)
     petting.review()
     expect(petting.isArmed()).toBe(isArmed)
   })
@@ -285,13 +275,10 @@ describe('a release that came while the permit was away for a moment', () => {
     const made = agent('b1')
     const configuration = configurationOf(directory, { kind: 'none' })
     const guard = createGuard({
-      ...optionsOf(configuration),
-      nowMs: () => performance.now(),
-      elseSecuredUntilMs: () => Infinity,
+      configuration,
       state: () => made.state,
       feed: () => undefined,
     })
-    endings.push(() => guard.stop())
     guard.contain('pause')
     await vi.waitFor(() => expect(stateOf()).toBe('T'), { timeout: 30_000 })
     made.state.epoch.carriedUntilMs = -Infinity
@@ -316,15 +303,12 @@ describe('a pod on a network file system', () => {
     const { state } = agent('b1')
     const fed: Input[] = []
     const guard = createGuard({
-      ...optionsOf(configurationOf(directory, { kind: 'none' })),
+      configuration: configurationOf(directory, { kind: 'none' }),
       kernelFiles: mountNfs(directory, join(directory, 'kubelet/pods/one')),
-      nowMs: () => performance.now(),
-      elseSecuredUntilMs: () => Infinity,
       state: () => state,
       feed: (input: Input) => void fed.push(input),
     })
-    endings.push(() => guard.stop())
-    await vi.waitFor(() => expect(guard.openVolumes()).toEqual([{ name: 'data', podUid: 'one' }]), { timeout: 30_000 })
+    await vi.waitFor(() => expect(guard.pods.openVolumes).toEqual([{ name: 'data', podUid: 'one' }]), { timeout: 30_000 })
     guard.review()
     expect(fed).toMatchObject([{ kind: 'workloads', facts: { hasOpenVolumes: true } }])
     guard.contain(level)
@@ -346,19 +330,17 @@ test.each([
   const fed: boolean[] = []
   const startedMs = performance.now()
   const guard = createGuard({
-    ...optionsOf(configurationOf(directory, { kind: 'none' })),
+    configuration: configurationOf(directory, { kind: 'none' }),
     kernelFiles,
     // The acks do not expire.
     nowMs: () => Math.min(performance.now() - startedMs, isVerified ? 100 : Infinity),
-    elseSecuredUntilMs: () => Infinity,
     state: () => made.state,
     feed: (input: Input) => void (input.kind === 'contained' && fed.push(input.isVerified)),
   })
-  endings.push(() => guard.stop())
   guard.contain('pause')
   await vi.waitFor(() => expect(fed).toEqual([true]), { timeout: 30_000 })
   writeFileSync(kernelFiles.mountinfo, `${kubelet}91 90 8:16 / ${directory}/kubelet/plugins/kubernetes.io/fc/lun rw - ext4 /dev/sdb rw\n`)
-  await vi.waitFor(() => expect(guard.openVolumes()).toHaveLength(1), { timeout: 30_000 })
+  await vi.waitFor(() => expect(guard.pods.openVolumes).toHaveLength(1), { timeout: 30_000 })
   fed.length = 0
   guard.contain('kill')
   await vi.waitFor(() => expect(fed[0]).toBe(isVerified), { timeout: 10_000 })

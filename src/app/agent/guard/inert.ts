@@ -1,11 +1,12 @@
 /** The agent that runs when the state or the configuration cannot be read. It does not vote, and keeps the workloads paused. */
 import type { Configuration } from '../../../domain/config/schema.ts'
-import { createContainment } from '../../../domain/containment/containment.ts'
+import { Containment } from '../../../domain/containment/containment.ts'
 import { isUnmounting } from '../../../domain/containment/verification.ts'
+import { readServing } from '../../../domain/containment/workloads.ts'
 import type { Log } from '../../../lib/observe/log.ts'
 import type { Metrics } from '../../../lib/observe/metrics.ts'
 import { startObserveServer } from '../../../lib/observe/server.ts'
-import { watchServingPods } from './serving-pods.ts'
+import { nowMs } from '../../../lib/time/clock.ts'
 
 export interface RunningAgent {
   readonly observePort: number
@@ -24,13 +25,12 @@ export const UNEXPECTED = 'unexpected error: the workloads are paused, and this 
 
 /** Keeps running, because new pods would start without a permit if it exited. */
 export async function runInert(configuration: Configuration, error: InertReason, log: Log, metrics: Metrics): Promise<RunningAgent> {
-  const nowMs = (): number => performance.now()
   let isVerified = false
   const logInert = (): void =>
     log.fatal({ code: error.code, isVerified }, `this node is inert and its workloads are paused: ${error.message}`)
-  const serving = watchServingPods({ configuration, client: undefined, log })
-  const containment = createContainment(configuration.containment, {
-    isServing: serving.isServing,
+  const serving = await readServing(configuration.stateDirectory)
+  const containment = new Containment(configuration.containment, {
+    isServing: (podUid) => serving.includes(podUid),
     killWithinMs: configuration.timings.killMs,
     lookEveryMs: LOOK_EVERY_MS,
     nowMs,
@@ -59,7 +59,6 @@ export async function runInert(configuration: Configuration, error: InertReason,
     clearInterval(timer)
     // Workloads stay paused, because the node has no permit.
     containment.stop()
-    serving.stop()
     await observe.stop()
   }
   return {

@@ -9,7 +9,7 @@ import type { Configuration } from '../../../domain/config/schema.ts'
 import type { DrbdSnapshot, KnownDrbd } from '../../../domain/drbd/drbdsetup.ts'
 import type { ShownResource } from '../../../domain/drbd/show.ts'
 import { parseStatus } from '../../../domain/drbd/status.ts'
-import { type LongGraceOptions, watchLongGrace } from './long-grace.ts'
+import { LongGrace } from './long-grace.ts'
 
 const recorded = parseStatus(readFileSync(new URL('../../../domain/drbd/fixtures/frozen-primary.status-9.22.txt', import.meta.url), 'utf8'))
 const resources = recorded.map((one) => ({ ...one, connections: one.connections.map((connection) => ({ ...connection, peer: 'b1' })) }))
@@ -30,13 +30,13 @@ function reportsWith(hasFreezeMode: boolean): () => StorageReports {
   return () => pages.reduce((reports, page) => withPage(reports, sender, page, 0), NO_REPORTS)
 }
 
-function onlyReplicas(drbd: KnownDrbd): LongGraceOptions['drbd'] {
+function onlyReplicas(drbd: KnownDrbd) {
   return { snapshot: () => ({ ...drbd, resources: resources.map((resource) => ({ ...resource, role: 'Secondary' })) }) }
 }
 
-const configuration: LongGraceOptions['configuration'] = { node: nodeId('a1'), containment: {}, datastore: { kind: 'none' } }
+const configuration = { node: nodeId('a1'), containment: {}, datastore: { kind: 'none' } }
 
-function withDatastore(node: string, mayGiveUpMs: number): Partial<LongGraceOptions> {
+function withDatastore(node: string, mayGiveUpMs: number) {
   const datastore = { kind: 'postgres', instances: { [node]: {}, b1: {} }, mayGiveUpMs } as unknown as Configuration['datastore']
   return { configuration: { ...configuration, datastore } }
 }
@@ -50,7 +50,7 @@ const withOtherReplica = {
 
 const allPeersFenced = () => agent('a1', { durable: { membership: fencing(first, 'b1', 'b2') } }).state
 
-test.each<readonly [string, Partial<LongGraceOptions>, number | undefined]>([
+test.each<readonly [string, object, number | undefined]>([
   ['by default', {}, 240_000],
   ['if a period is configured', { configuration: { ...configuration, containment: { unmountGraceMs: 20_000 } } }, undefined],
   ['beside a synchronous datastore', withDatastore('a1', 0), 240_000],
@@ -58,7 +58,7 @@ test.each<readonly [string, Partial<LongGraceOptions>, number | undefined]>([
   ['if other nodes run an asynchronous datastore', withDatastore('a2', 10_000), 240_000],
   ['without the right to release volumes', { mayReleaseVolumes: async () => false }, undefined],
   ['with a pod that Kubernetes evicts sooner', { firstEvictionMs: async () => 60_000 }, undefined],
-  ['with a VM on other storage', { areVmsOnDrbd: () => false }, undefined],
+  ['with a VM on other storage', { areVmsOnDrbd: false }, undefined],
   ['without freeze mode', { drbd: { snapshot: () => drbdWith('dont-care') } }, undefined],
   ['without freeze mode towards fenced peers only', { drbd: { snapshot: () => drbdWith('dont-care') }, state: allPeersFenced }, 240_000],
   ['with a usermode helper', { drbd: { snapshot: () => drbdWith('resource-and-stonith', '/sbin/drbdadm') } }, undefined],
@@ -70,19 +70,20 @@ test.each<readonly [string, Partial<LongGraceOptions>, number | undefined]>([
   ['at a site without DRBD', { drbd: noVolumes }, undefined],
 ])('the long grace period %s', async (_, change, graceMs) => {
   const { state } = agent('a1')
-  const review = watchLongGrace({
+  const ports = {
     configuration,
     drbd: { snapshot: () => drbdWith('resource-and-stonith') },
     reports: () => NO_REPORTS,
     state: () => state,
     nowMs: () => 0,
-    areVmsOnDrbd: () => true,
+    areVmsOnDrbd: true,
     mayReleaseVolumes: async () => true,
-    openPods: () => ['backup'],
+    openVolumes: [{ name: 'nfs', podUid: 'backup' }],
     firstEvictionMs: async () => 300_000,
     ...change,
-  })
-  expect(review()).toBeUndefined()
+  } as never
+  const grace = new LongGrace(ports, ports, ports, ports)
+  expect(grace.review()).toBeUndefined()
   await setImmediate()
-  expect(review()).toBe(graceMs)
+  expect(grace.review()).toBe(graceMs)
 })

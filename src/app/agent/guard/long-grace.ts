@@ -1,27 +1,24 @@
 /** Whether this node should outlast a long network outage, although it has open volumes (docs/protocol/containment.md, "Open volumes"). */
 import type { NodeId } from '../../../consensus/protocol/ids.ts'
 import { LONG_GRACE_MS } from '../../../consensus/protocol/self-reset.ts'
-import type { State } from '../../../consensus/protocol/state.ts'
 import type { StorageReports } from '../../../consensus/wire/storage-report.ts'
 import type { Configuration } from '../../../domain/config/schema.ts'
+import type { Pods } from '../../../domain/containment/pods.ts'
 import type { Drbd } from '../../../domain/drbd/drbdsetup.ts'
 import { isSiteInFreezeMode } from '../../../domain/drbd/replicas/site-mode.ts'
+import type { Env } from '../../../domain/env.ts'
 
-export interface LongGraceOptions {
-  readonly configuration: Pick<Configuration, 'node' | 'datastore'> & {
-    readonly containment: Pick<Configuration['containment'], 'unmountGraceMs'>
-  }
-  readonly drbd: Pick<Drbd, 'snapshot'>
+export interface SiteStorage {
+  readonly drbd: Drbd
   /** The other nodes' storage reports. */
   readonly reports: () => StorageReports | undefined
-  readonly state: () => State
-  readonly nowMs: () => number
-  readonly areVmsOnDrbd: () => boolean
-  /** Without this right, a node's VMs wait for the proof of its other pods. Undefined if no API server answers. */
+}
+
+/** Each resolves with undefined if no API server answers. */
+interface ClusterQuestions {
+  /** Without this right, a node's VMs wait for the proof of its other pods. */
   readonly mayReleaseVolumes: () => Promise<boolean | undefined>
-  /** The pods that have an open volume, by uid. */
-  readonly openPods: () => readonly string[]
-  /** Kubernetes must not replace such a pod while this node's kernel can still write for it. Undefined if no API server answers. */
+  /** Kubernetes must not replace a pod while this node's kernel can still write for it. */
   readonly firstEvictionMs: (podUids: readonly string[]) => Promise<number | undefined>
 }
 
@@ -30,36 +27,51 @@ const ASK_EVERY_MS = 300_000
 const ASK_RETRY_MS = 10_000
 
 /** Its takeover waits for this node's timed proof, and every VM waits for the API server. */
-const hasAsynchronousDatastore = ({ node, datastore }: LongGraceOptions['configuration']): boolean =>
+const hasAsynchronousDatastore = ({ node, datastore }: Configuration): boolean =>
   datastore.kind !== 'none' && datastore.mayGiveUpMs > 0 && Object.hasOwn(datastore.instances, node)
 
-/** @returns the function to call at every tick, which gives the longer period if the node wants one. */
-export function watchLongGrace(options: LongGraceOptions): () => number | undefined {
-  const { configuration, drbd, reports, state, nowMs } = options
-  let [judgeAtMs, askAtMs] = [-Infinity, -Infinity]
-  let isFreezeMode = false
+export class LongGrace {
+  readonly #env: Env
+  readonly #storage: SiteStorage
+  readonly #pods: Pods
+  readonly #cluster: ClusterQuestions
+  #judgeAtMs = -Infinity
+  #askAtMs = -Infinity
+  #isFreezeMode = false
   /** The pods for which the API server last allowed the long period. */
-  let allowedFor: readonly string[] | undefined
-  let askedFor = ''
-  const ask = async (podUids: readonly string[]): Promise<void> => {
-    askAtMs = Infinity
-    askedFor = podUids.join()
-    const [mayRelease, evictionMs] = await Promise.all([options.mayReleaseVolumes(), options.firstEvictionMs(podUids)])
-    const isAnswered = mayRelease !== undefined && evictionMs !== undefined
-    if (isAnswered) allowedFor = mayRelease && evictionMs >= LONG_GRACE_MS ? podUids : undefined
-    askAtMs = nowMs() + (isAnswered ? ASK_EVERY_MS : ASK_RETRY_MS)
+  #allowedFor: readonly string[] | undefined
+  #askedFor = ''
+
+  constructor(env: Env, storage: SiteStorage, pods: Pods, cluster: ClusterQuestions) {
+    this.#env = env
+    this.#storage = storage
+    this.#pods = pods
+    this.#cluster = cluster
   }
-  return () => {
-    if (configuration.containment.unmountGraceMs !== undefined || hasAsynchronousDatastore(configuration) || !options.areVmsOnDrbd())
+
+  /** Call it at every tick. @returns the longer period, if the node wants one */
+  review(): number | undefined {
+    const { configuration, state, nowMs } = this.#env
+    if (configuration.containment.unmountGraceMs !== undefined || hasAsynchronousDatastore(configuration) || !this.#pods.areVmsOnDrbd)
       return undefined
-    const podUids = options.openPods()
-    if (nowMs() >= askAtMs || (askAtMs !== Infinity && podUids.join() !== askedFor)) void ask(podUids)
-    if (nowMs() >= judgeAtMs) {
-      judgeAtMs = nowMs() + JUDGE_EVERY_MS
+    const podUids = this.#pods.openVolumes.flatMap(({ podUid }) => podUid ?? [])
+    if (nowMs() >= this.#askAtMs || (this.#askAtMs !== Infinity && podUids.join() !== this.#askedFor)) void this.#ask(podUids)
+    if (nowMs() >= this.#judgeAtMs) {
+      this.#judgeAtMs = nowMs() + JUDGE_EVERY_MS
+      const isFenced = (peer: string): boolean => state().epoch.fences.has(peer as NodeId)
       // A failed reading changes nothing, because it may be the first sign of the outage.
-      isFreezeMode = isSiteInFreezeMode(drbd.snapshot(), reports, (peer) => state().epoch.fences.has(peer as NodeId)) ?? isFreezeMode
+      this.#isFreezeMode = isSiteInFreezeMode(this.#storage.drbd.snapshot(), this.#storage.reports, isFenced) ?? this.#isFreezeMode
     }
-    const isAllowed = allowedFor !== undefined && podUids.every((uid) => allowedFor?.includes(uid))
-    return isFreezeMode && isAllowed ? LONG_GRACE_MS : undefined
+    const isAllowed = this.#allowedFor !== undefined && podUids.every((uid) => this.#allowedFor?.includes(uid))
+    return this.#isFreezeMode && isAllowed ? LONG_GRACE_MS : undefined
+  }
+
+  async #ask(podUids: readonly string[]): Promise<void> {
+    this.#askAtMs = Infinity
+    this.#askedFor = podUids.join()
+    const [mayRelease, evictionMs] = await Promise.all([this.#cluster.mayReleaseVolumes(), this.#cluster.firstEvictionMs(podUids)])
+    const isAnswered = mayRelease !== undefined && evictionMs !== undefined
+    if (isAnswered) this.#allowedFor = mayRelease && evictionMs >= LONG_GRACE_MS ? podUids : undefined
+    this.#askAtMs = this.#env.nowMs() + (isAnswered ? ASK_EVERY_MS : ASK_RETRY_MS)
   }
 }

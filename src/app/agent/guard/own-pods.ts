@@ -11,8 +11,22 @@ import { priorityOf, skipReason } from '../../../domain/failover/plan/classify.t
 import { GRACEFUL_SECONDS } from '../../../domain/failover/plan/held-mounts.ts'
 import type { KubeClient } from '../../../lib/kubernetes/client.ts'
 import { readNode } from '../../../lib/kubernetes/node.ts'
-import { listPodsOn, mayServeStorage, mustRunOnce, type PodView } from '../../../lib/kubernetes/pod.ts'
+import { listPodsOn, mayServeStorage, mustRunOnce, type PodView, type Toleration } from '../../../lib/kubernetes/pod.ts'
 import { paths } from '../../../lib/kubernetes/resources.ts'
+
+const UNREACHABLE = 'node.kubernetes.io/unreachable'
+
+/** How soon after its taint Kubernetes replaces a pod of an unreachable node. Without a matching toleration, it does so at once. */
+export function evictedAfterMs(tolerations: readonly Toleration[]): number {
+  const matching = tolerations.filter(({ key, effect }) => (!key || key === UNREACHABLE) && (!effect || effect === 'NoExecute'))
+  return matching.length === 0 ? 0 : Math.min(...matching.map(({ tolerationSeconds = Infinity }) => tolerationSeconds * 1_000))
+}
+
+/** @returns undefined if no API server answers */
+export async function firstEvictionMs(client: KubeClient, node: string, podUids: readonly string[]): Promise<number | undefined> {
+  const pods = await listPodsOn(client, node).catch(() => undefined)
+  return pods && Math.min(...pods.filter(({ uid }) => podUids.includes(uid)).map(({ tolerations }) => evictedAfterMs(tolerations)))
+}
 
 /** By uid. KubeVirt copies the annotations of a VM's template to its pod. */
 export async function podPriorities(client: KubeClient, node: string, signal: AbortSignal): Promise<ReadonlyMap<string, number>> {
@@ -22,8 +36,7 @@ export async function podPriorities(client: KubeClient, node: string, signal: Ab
 /** Undefined until the node has the fenced taint: before that, the scheduler may add pods at any time. */
 async function podsOfTainted(client: KubeClient, node: string, signal: AbortSignal): Promise<readonly PodView[] | undefined> {
   const { taints } = await readNode(client, node, { signal })
-  if (!taints.some(({ key }) => key === FENCED_TAINT_KEY)) return undefined
-  return listPodsOn(client, node, { signal })
+  return taints.some(({ key }) => key === FENCED_TAINT_KEY) ? listPodsOn(client, node, { signal }) : undefined
 }
 
 /**
@@ -53,16 +66,14 @@ export async function isEmptied(client: KubeClient, node: string, signal: AbortS
   return (await podsOfTainted(client, node, signal))?.filter(mayMove).some(isWorkload) === false
 }
 
-// Checks after an un-fence that every live pod is still bound to this node.
-
 const BARRIER_ANNOTATION = 'roomfence.io/read-barrier'
 
 /** The node knows a static pod by this hash. Its mirror pod has a different uid. */
 const STATIC_POD_ANNOTATION = 'kubernetes.io/config.mirror'
 
 /**
- * Returns the uids in `alive` that are no longer bound here. Such a pod may have a replacement elsewhere. @throws KubeError if the API
- * server does not answer.
+ * The check after an un-fence. Returns the uids in `alive` that are no longer bound here. Such a pod may have a replacement
+ * elsewhere. @throws KubeError if the API server does not answer.
  */
 export async function podsNotBound(
   client: KubeClient,
@@ -79,10 +90,10 @@ export async function podsNotBound(
   return alive.filter((uid) => !bound.has(uid))
 }
 
-// Taints a node that leaves voluntarily as soon as it kills. Otherwise Kubernetes would restart the workloads there, and each failure would
-// add to KubeVirt's back-off.
-
-/** Uses the taint of the coming fence. The coordinator removes it if the node stays. */
+/**
+ * Taints a node that leaves voluntarily as soon as it kills. Otherwise Kubernetes would restart the workloads there, and each failure would
+ * add to KubeVirt's back-off. It uses the taint of the coming fence, which the coordinator removes if the node stays.
+ */
 export async function keepPodsAway(env: Pick<Env, 'state' | 'client' | 'signal' | 'log'>): Promise<void> {
   const { client, signal, log } = env
   const state = env.state()

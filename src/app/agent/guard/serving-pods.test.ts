@@ -3,21 +3,21 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
+import { testEnv } from '../../../../test/support/env.ts'
 import { createFailoverBed, type FailoverBed } from '../../../../test/support/failover-bed.ts'
 import { parseConfiguration } from '../../../domain/config/load.ts'
 import { readServing } from '../../../domain/containment/workloads.ts'
-import { createLog } from '../../../lib/observe/log.ts'
-import { type ServingPods, watchServingPods } from './serving-pods.ts'
+import { ServingPods } from './serving-pods.ts'
 
-const log = createLog('fatal', 'b1')
 let folder = ''
 let bed: FailoverBed | undefined
-const watching: ServingPods[] = []
+let stopping: AbortController
 beforeEach(() => {
+  stopping = new AbortController()
   folder = mkdtempSync(join(tmpdir(), 'roomfence-serving-'))
 })
 afterEach(async () => {
-  for (const one of watching) one.stop()
+  stopping.abort()
   await bed?.close()
   bed = undefined
   rmSync(folder, { recursive: true })
@@ -31,6 +31,9 @@ keys: { file: /nonexistent }
 stateDirectory: ${folder}
 containment: { kubeletDirectory: ${folder}/kubelet }
 `)
+
+const start = (client: object) =>
+  new ServingPods(testEnv({ configuration: configurationOfB1(), client: client as never, signal: stopping.signal }))
 
 test('a pod that serves storage is known to its node by the API server, and is still known when that is away', async () => {
   bed = await createFailoverBed()
@@ -46,16 +49,13 @@ test('a pod that serves storage is known to its node by the API server, and is s
     return uid
   }
   const [serving, other] = [pod('share-manager', '/dev'), pod('logs', '/var/log')]
-  const configuration = configurationOfB1()
-  const first = watchServingPods({ configuration, client: bed.client, log })
-  watching.push(first)
+  const first = start(bed.client)
   await vi.waitFor(() => expect(first.isServing(serving)).toBe(true), { timeout: 30_000 })
   expect(first.isServing(other)).toBe(false)
 
   await vi.waitFor(
     async () => {
-      const next = watchServingPods({ configuration, client: undefined, log })
-      watching.push(next)
+      const next = start({ list: () => Promise.reject(new Error('no API server')) })
       await vi.waitFor(() => expect(next.isServing(serving)).toBe(true), { timeout: 1_000 })
     },
     { timeout: 30_000 },
@@ -63,19 +63,15 @@ test('a pod that serves storage is known to its node by the API server, and is s
 })
 
 test('new launchers cause no list, and a new pod beside them does', async () => {
-  const list = vi.fn(async () => ({ items: [['other', true]] }))
-  const start = (): ServingPods => {
-    const started = watchServingPods({ configuration: configurationOfB1(), client: { list } as never, log })
-    watching.push(started)
-    return started
-  }
+  const spec = { containers: [{ securityContext: { privileged: true } }], volumes: [{ name: 'host', hostPath: { path: '/dev' } }] }
+  const list = vi.fn(async (_path, { project }) => ({ items: [project({ metadata: { uid: 'other' }, spec })] }))
   mkdirSync(join(folder, 'kubelet/pods/launcher/volumes/kubernetes.io~empty-dir/libvirt-runtime'), { recursive: true })
-  start()
+  start({ list })
   await sleep(300)
   expect(list).not.toHaveBeenCalled()
 
   mkdirSync(join(folder, 'kubelet/pods/other'))
-  const next = start()
+  const next = start({ list })
   await vi.waitFor(async () => expect(await readServing(folder)).toEqual(['other']), { timeout: 30_000 })
   expect([next.isServing('other'), next.isServing('launcher')]).toEqual([true, false])
 })

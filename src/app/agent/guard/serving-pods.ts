@@ -4,66 +4,40 @@
  */
 import { readdir } from 'node:fs/promises'
 import { join } from 'node:path'
-import type { Configuration } from '../../../domain/config/schema.ts'
 import { isLauncher, readServing, writeServing } from '../../../domain/containment/workloads.ts'
-import type { KubeClient } from '../../../lib/kubernetes/client.ts'
-import { mayServeStorage, podView } from '../../../lib/kubernetes/pod.ts'
-import { paths } from '../../../lib/kubernetes/resources.ts'
-import type { Log } from '../../../lib/observe/log.ts'
+import type { Env } from '../../../domain/env.ts'
+import { listPodsOn, mayServeStorage } from '../../../lib/kubernetes/pod.ts'
 
-export interface ServingPods {
-  readonly isServing: (podUid: string) => boolean
-  readonly stop: () => void
-}
+const POLL_INTERVAL_MS = 5_000
 
-export interface ServingPodsOptions {
-  readonly configuration: Pick<Configuration, 'node' | 'stateDirectory' | 'containment'>
-  /** Without a client, only saved answers are used. */
-  readonly client: KubeClient | undefined
-  readonly log: Log
-}
-
-const LOOK_EVERY_MS = 5_000
-
-export function watchServingPods({ configuration, client, log }: ServingPodsOptions): ServingPods {
-  const { node, stateDirectory, containment } = configuration
-  const stopping = new AbortController()
+export class ServingPods {
   /** By pod uid. */
-  let known: ReadonlyMap<string, boolean> = new Map()
+  #known: ReadonlyMap<string, boolean> = new Map()
 
-  const look = async (): Promise<void> => {
+  constructor(env: Env) {
+    void this.#run(env)
+  }
+
+  readonly isServing = (podUid: string): boolean => this.#known.get(podUid) === true
+
+  async #run(env: Env): Promise<void> {
+    this.#known = new Map((await readServing(env.configuration.stateDirectory)).map((uid) => [uid, true]))
+    while (!env.signal.aborted) {
+      await this.#update(env).catch((error: unknown) => env.log.debug({ error }, 'cannot ask which pods serve storage'))
+      await env.sleep(POLL_INTERVAL_MS, env.signal)
+    }
+  }
+
+  async #update({ configuration: { node, stateDirectory, containment }, client, signal }: Env): Promise<void> {
     const pods = join(containment.kubeletDirectory, 'pods')
     const here = (await readdir(pods)).filter((uid) => uid !== containment.podUid)
-    const added = here.filter((uid) => !known.has(uid))
-    if (client === undefined || added.length === 0) return
+    const added = here.filter((uid) => !this.#known.has(uid))
+    if (added.length === 0) return
     // A launcher serves no storage. During a failover, new launchers would cause a large list every few seconds.
-    if ((await Promise.all(added.map((uid) => isLauncher(join(pods, uid))))).every(Boolean)) {
-      known = new Map(here.map((uid) => [uid, known.get(uid) === true]))
-      return
-    }
-    const { items } = await client.list(paths.pods, {
-      project: (object) => {
-        const pod = podView(object)
-        return [pod.uid, mayServeStorage(pod)] as const
-      },
-      fieldSelector: `spec.nodeName=${node}`,
-      signal: stopping.signal,
-    })
-    const bound = new Map(items)
+    const areLaunchers = (await Promise.all(added.map((uid) => isLauncher(join(pods, uid))))).every(Boolean)
+    const serving = areLaunchers ? [] : (await listPodsOn(client, node, { signal })).filter(mayServeStorage).map(({ uid }) => uid)
     // Keep the earlier answer for deleted and static pods, which the list lacks.
-    known = new Map(here.map((uid) => [uid, (bound.get(uid) ?? false) || known.get(uid) === true]))
-    await writeServing(
-      stateDirectory,
-      here.filter((uid) => known.get(uid)),
-    )
+    this.#known = new Map(here.map((uid) => [uid, serving.includes(uid) || this.isServing(uid)]))
+    if (!areLaunchers) await writeServing(stateDirectory, here.filter(this.isServing))
   }
-  const lookOn = async (): Promise<void> => {
-    known = new Map((await readServing(stateDirectory)).map((uid) => [uid, true]))
-    while (!stopping.signal.aborted) {
-      await look().catch((error: unknown) => log.debug({ error }, 'cannot ask which pods serve storage'))
-      await new Promise((resolve) => setTimeout(resolve, LOOK_EVERY_MS).unref())
-    }
-  }
-  void lookOn()
-  return { isServing: (podUid) => known.get(podUid) === true, stop: () => stopping.abort() }
 }

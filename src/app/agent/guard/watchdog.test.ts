@@ -4,11 +4,10 @@ import { closeSync, constants, mkdtempSync, openSync, renameSync, rmSync, writeF
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
+import { testEnv } from '../../../../test/support/env.ts'
 import { ackedBy, agent } from '../../../../test/support/protocol-states.ts'
 import { defaultTimings } from '../../../consensus/protocol/timings.ts'
-import { createLog } from '../../../lib/observe/log.ts'
-import { createMetrics } from '../../../lib/observe/metrics.ts'
-import { createPetting } from './watchdog.ts'
+import { NodeWatchdog } from './watchdog.ts'
 
 function openWith(files: Readonly<Record<string, string>>, stallMs = 0) {
   let nowMs = 0
@@ -23,7 +22,8 @@ function openWith(files: Readonly<Record<string, string>>, stallMs = 0) {
   for (const [name, text] of Object.entries({ timeout: '4', ...files })) write(name, text)
   const made = agent('b1')
   ackedBy(made, ['a1', 'a2', 'b2'], 0)
-  const petting = createPetting({
+  const stopping = new AbortController()
+  const env = testEnv({
     configuration: {
       stateDirectory: folder,
       timings: defaultTimings,
@@ -35,18 +35,15 @@ function openWith(files: Readonly<Record<string, string>>, stallMs = 0) {
         },
         timeoutFile: join(folder, 'timeout'),
       },
-    } as never,
+    },
     nowMs: () => nowMs,
     state: () => made.state,
     feed: (input) => void made.give(input, 0),
-    log: createLog('fatal', 'b1'),
-    metrics: createMetrics(),
-    isBlind: () => false,
-    isGuest: () => false,
-    verifiedAtMs: () => 0,
+    signal: stopping.signal,
   })
+  const petting = new NodeWatchdog(env, { isBlind: () => false, isGuest: () => false, verifiedAtMs: () => 0 })
   onTestFinished(() => {
-    petting.stop()
+    stopping.abort()
     closeSync(reader)
     rmSync(folder, { recursive: true })
   })

@@ -1,29 +1,43 @@
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
+import { testEnv } from '../../../../test/support/env.ts'
 import { createFailoverBed } from '../../../../test/support/failover-bed.ts'
+import { createOwnPod, OWN_POD_UID } from '../../../../test/support/own-pod.ts'
 import { ackedBy, type Agent, agent, fencing, first } from '../../../../test/support/protocol-states.ts'
 import { OPT_OUT_ANNOTATION } from '../../../domain/failover/fence/names.ts'
 import { fencedTaint } from '../../../domain/failover/fence/taints.ts'
 import { paths } from '../../../lib/kubernetes/resources.ts'
-import { createLog } from '../../../lib/observe/log.ts'
 import { isEmptied } from './own-pods.ts'
-import { watchWorkloads } from './workload-facts.ts'
+import { WorkloadFacts } from './workload-facts.ts'
 
 async function createNode(made: Agent, isBlind: boolean) {
   const bed = await createFailoverBed()
   onTestFinished(() => bed.close())
+  const stopping = new AbortController()
+  const kubeletDirectory = mkdtempSync(join(tmpdir(), 'roomfence-workloads-'))
+  onTestFinished(() => {
+    stopping.abort()
+    rmSync(kubeletDirectory, { recursive: true })
+  })
+  if (!isBlind) createOwnPod(kubeletDirectory)
   const holders: string[] = []
   const remove = vi.fn(bed.client.delete.bind(bed.client))
-  const review = watchWorkloads({
+  const env = testEnv({
+    configuration: { containment: { form: 'processGroup', kubeletDirectory, podUid: OWN_POD_UID } },
     client: { ...bed.client, delete: remove },
     state: () => made.state,
     feed: (input) => void made.give(input, 0),
     nowMs: () => 0,
-    log: createLog('fatal', 'b1'),
-    openVolumes: () => holders.map((podUid) => ({ name: 'pvc-1', podUid })),
-    isBlind: () => isBlind,
-    isEmpty: () => false,
-    longGraceMs: () => undefined,
+    signal: stopping.signal,
   })
+  const pods = { isEmpty: false, openVolumes: [] as object[] }
+  const facts = new WorkloadFacts(env, pods as never, { review: () => undefined } as never)
+  const review = (): void => {
+    pods.openVolumes = holders.map((podUid) => ({ name: 'pvc-1', podUid }))
+    facts.review()
+  }
   const addPod = (name: string, metadata: object = {}): string =>
     bed.store.create('pods', {
       apiVersion: 'v1',

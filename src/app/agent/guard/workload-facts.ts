@@ -1,104 +1,80 @@
 /** Reports this node's volumes and blindness to the protocol, and empties a node that is leaving. Adapter shell. */
 import { wantsFence } from '../../../consensus/protocol/consent.ts'
 import { hasPermit } from '../../../consensus/protocol/running.ts'
-import type { Configuration } from '../../../domain/config/schema.ts'
-import type { OpenVolume } from '../../../domain/containment/open-volumes.ts'
+import type { Pods } from '../../../domain/containment/pods.ts'
 import { whyBlind } from '../../../domain/containment/pod-visibility.ts'
 import type { Env } from '../../../domain/env.ts'
-import type { KubeClient } from '../../../lib/kubernetes/client.ts'
-import type { Log } from '../../../lib/observe/log.ts'
-import type { Metrics } from '../../../lib/observe/metrics.ts'
+import { messageOf } from '../../../lib/problem.ts'
+import { createPoll, type Poll } from '../../../lib/time/poll.ts'
+import type { LongGrace } from './long-grace.ts'
 import { deleteHolders, isEmptied, keepPodsAway } from './own-pods.ts'
 
-interface WorkloadFactsOptions extends Pick<Env, 'state' | 'feed' | 'nowMs' | 'log'> {
-  readonly client: KubeClient | undefined
-  readonly openVolumes: () => readonly OpenVolume[]
-  readonly isBlind: () => boolean
-  readonly isEmpty: () => boolean
-  readonly longGraceMs: () => number | undefined
-}
+const API_INTERVAL_MS = 2_000
+const VISIBLE_INTERVAL_MS = 10_000
+/** Blindness is often brief, as when a pod starts or ends during the check. */
+const BLIND_INTERVAL_MS = 500
+const REFUSED = "cannot list or delete this node's pods, retrying; if a policy refuses, apply this version's deploy/15-admission.yaml"
 
-const ASK_EVERY_MS = 2_000
+export class WorkloadFacts {
+  /** Why the agent cannot see its node's pods, and what to set. */
+  blindness: string | undefined = 'the agent has not looked yet'
+  readonly #env: Env
+  readonly #pods: Pods
+  readonly #longGrace: LongGrace
+  readonly #api: Poll<[(signal: AbortSignal) => Promise<void>]>
+  /** False until the first check has ended. */
+  #isBlind = false
+  #areHeld = false
 
-/** @returns the function to call at every tick. */
-export function watchWorkloads(options: WorkloadFactsOptions): () => void {
-  const { client, state, feed, nowMs, log, openVolumes, isBlind, isEmpty } = options
-  let areHeld = false
-  let askAtMs = -Infinity
-  const ask = (call: (api: KubeClient, node: string, signal: AbortSignal) => Promise<void>): void => {
-    if (!client || nowMs() < askAtMs) return
-    askAtMs = Infinity
-    void call(client, state().self.node, AbortSignal.timeout(state().timings.apiCallMs))
-      .catch((error: unknown) =>
-        log.warn(
-          { error },
-          "cannot list or delete this node's pods, retrying; if a policy refuses, apply this version's deploy/15-admission.yaml",
-        ),
-      )
-      .finally(() => (askAtMs = nowMs() + ASK_EVERY_MS))
+  constructor(env: Env, pods: Pods, longGrace: LongGrace) {
+    this.#env = env
+    this.#pods = pods
+    this.#longGrace = longGrace
+    this.#api = createPoll((call) => call(AbortSignal.timeout(env.state().timings.apiCallMs)), {
+      nowMs: env.nowMs,
+      everyMs: API_INTERVAL_MS,
+      onError: (error) => env.log.warn({ error }, REFUSED),
+    })
+    void this.#checkVisibility()
   }
-  return () => {
-    const { process, epoch } = state()
+
+  /** Call it at every tick. */
+  review(): void {
+    const { client, state, feed, nowMs } = this.#env
+    const { process, epoch, self } = state()
     if (process.containment.isUnmounting && wantsFence(state()) && hasPermit(state(), nowMs()))
-      ask(async (api, node, signal) => {
-        await keepPodsAway({ state, client: api, log, signal })
-        await deleteHolders(api, node, openVolumes(), signal)
+      this.#api.runIfDue(async (signal) => {
+        await keepPodsAway({ ...this.#env, signal })
+        await deleteHolders(client, self.node, this.#pods.openVolumes, signal)
       })
     // No voter acks a fenced node, so a blind one cannot withdraw its watchdog. It stays up once the failover has emptied it.
-    if (!isBlind() || epoch.own?.standing !== 'fenced') areHeld = false
-    else if (!areHeld)
-      ask(async (api, node, signal) => {
-        areHeld = await isEmptied(api, node, signal)
+    if (!this.#isBlind || epoch.own?.standing !== 'fenced') this.#areHeld = false
+    else if (!this.#areHeld)
+      this.#api.runIfDue(async (signal) => {
+        this.#areHeld = await isEmptied(client, self.node, signal)
       })
     const facts = {
-      hasOpenVolumes: openVolumes().length > 0,
-      isBlind: isBlind(),
-      areHeld,
-      longGraceMs: options.longGraceMs(),
-      ...(isEmpty() && { isEmpty: true }),
+      hasOpenVolumes: this.#pods.openVolumes.length > 0,
+      isBlind: this.#isBlind,
+      areHeld: this.#areHeld,
+      longGraceMs: this.#longGrace.review(),
+      ...(this.#pods.isEmpty && { isEmpty: true }),
     }
     const names = ['hasOpenVolumes', 'isBlind', 'areHeld', 'isEmpty', 'longGraceMs'] as const
     if (names.some((name) => facts[name] !== process.workloads[name])) feed({ kind: 'workloads', facts })
   }
-}
 
-// Checks periodically whether the agent sees its node's pods, and logs changes.
-
-export interface Sight {
-  /** Why the agent is blind, and what to set. */
-  readonly blindness: () => string | undefined
-  /** False until the first look has ended. */
-  readonly isBlind: () => boolean
-  readonly stop: () => void
-}
-
-const LOOK_EVERY_MS = 10_000
-/** Blindness is often brief, as when a pod starts or ends during the check. */
-const POLL_INTERVAL_MS = 500
-
-export function watchSight({ containment }: Pick<Configuration, 'containment'>, log: Log, metrics: Metrics): Sight {
-  let blindness: string | undefined = 'the agent has not looked yet'
-  let isKnown = false
-  let timer: NodeJS.Timeout | undefined
-  let isStopped = false
-  const look = async (): Promise<void> => {
-    const seen = await whyBlind(containment).catch((error: unknown) => (error instanceof Error ? error.message : String(error)))
-    if (isStopped) return
-    if (seen !== undefined && (seen !== blindness || !isKnown))
-      log.error(`this agent cannot verify any pause or kill, and states no watchdog: ${seen}`)
-    if (seen === undefined && isKnown && blindness !== undefined) log.info('this agent sees the pods of its node')
-    blindness = seen
-    isKnown = true
-    metrics.containmentBlind.set(seen === undefined ? 0 : 1)
-    timer = setTimeout(() => void look(), seen === undefined ? LOOK_EVERY_MS : POLL_INTERVAL_MS).unref()
-  }
-  void look()
-  return {
-    blindness: () => blindness,
-    isBlind: () => isKnown && blindness !== undefined,
-    stop: () => {
-      isStopped = true
-      clearTimeout(timer)
-    },
+  async #checkVisibility(): Promise<void> {
+    const { configuration, sleep, signal, log, metrics } = this.#env
+    while (!signal.aborted) {
+      const reason = await whyBlind(configuration.containment).catch(messageOf)
+      if (reason !== undefined && reason !== this.blindness)
+        log.error(`this agent cannot verify any pause or kill, and states no watchdog: ${reason}`)
+      if (reason === undefined && this.#isBlind) log.info('this agent sees the pods of its node')
+      this.blindness = reason
+      this.#isBlind = reason !== undefined
+      metrics.containmentBlind.set(Number(this.#isBlind))
+      await sleep(this.#isBlind ? BLIND_INTERVAL_MS : VISIBLE_INTERVAL_MS, signal)
+    }
   }
 }

@@ -2,16 +2,17 @@
 import type { Epoch, NodeId } from '../../../consensus/protocol/ids.ts'
 import { type Membership, newlyFenced } from '../../../consensus/protocol/membership.ts'
 import type { Message } from '../../../consensus/protocol/messages.ts'
-import type { NoteCode, State } from '../../../consensus/protocol/state.ts'
+import type { NoteCode } from '../../../consensus/protocol/state.ts'
+import type { Env } from '../../../domain/env.ts'
 import { readFences } from '../../../domain/failover/fence/fence-object.ts'
 import type { Fence, FenceEvidence } from '../../../domain/failover/fence/fence.ts'
 import { fenceId } from '../../../domain/failover/fence/names.ts'
 import type { Incident, FenceSummary } from '../../../domain/failover/outcome/losses.ts'
 import type { VmOutcome } from '../../../domain/failover/outcome/vm-outcome.ts'
-import type { KubeClient } from '../../../lib/kubernetes/client.ts'
 import { paths } from '../../../lib/kubernetes/resources.ts'
-import type { Log } from '../../../lib/observe/log.ts'
-import type { KeptLog, LogLine } from './log-file.ts'
+import { messageOf } from '../../../lib/problem.ts'
+import type { Report } from '../report/report.ts'
+import type { LogFile, LogLine } from './log-file.ts'
 
 export interface Explained {
   /** The Fence that was asked for, or the first of the newest incident. */
@@ -29,13 +30,6 @@ export interface Explained {
   readonly vms?: readonly VmOutcome[]
 }
 
-interface ExplainOptions {
-  readonly client: KubeClient
-  readonly keptLog: KeptLog
-  readonly report: { readonly refresh: () => Promise<void>; readonly incidentsOf: (fences: readonly Fence[]) => readonly Incident[] }
-  readonly signal: AbortSignal
-}
-
 const BEFORE_MS = 60_000
 const AFTER_MS = 10_000
 
@@ -51,9 +45,9 @@ export function linesAbout(name: string, lines: readonly LogLine[]): readonly Lo
 }
 
 /** @param name a Fence of the incident, or empty for the newest incident */
-export async function explain(name: string, { client, keptLog, report, signal }: ExplainOptions): Promise<Explained> {
-  const reading = readFences(client, { signal }).catch((error: unknown) => (error instanceof Error ? error.message : String(error)))
-  const [all, log] = await Promise.all([reading, keptLog.read(), report.refresh()])
+export async function explain(name: string, { client, signal }: Env, logFile: LogFile, report: Report): Promise<Explained> {
+  const reading = readFences(client, { signal }).catch(messageOf)
+  const [all, log] = await Promise.all([reading, logFile.read(), report.refresh()])
   if (typeof all === 'string') {
     const logged = name || log.map((line) => line['fence']).findLast((one) => typeof one === 'string') || ''
     return { fence: null, problem: `no API server gives it: ${all}`, events: linesAbout(logged, log) }
@@ -71,92 +65,78 @@ export async function explain(name: string, { client, keptLog, report, signal }:
   return { fence, problem: '', events, incident, fences, summary, vms: incident.vms.filter((vm) => vm.fence === summary.fence) }
 }
 
-// Logs the evidence for and against a fence, for `roomfence explain`.
-
 export interface Veto {
   readonly at: string
   /** Includes the epoch, if known. */
   readonly text: string
 }
 
-export interface Verdicts {
-  readonly onMessage: (from: NodeId, message: Message) => void
-  readonly onNote: (code: NoteCode, text: string) => void
+type VerdictsEnv = Pick<Env, 'configuration' | 'state' | 'nowMs' | 'isoTime' | 'log'>
+
+/** Collects the evidence for and against a fence. */
+export class Verdicts {
+  lastVeto: Veto | undefined
+  readonly #env: VerdictsEnv
+  /** When each peer was last heard on each path, by `peer path`. */
+  readonly #heardOnMs: ReadonlyMap<string, number>
+  #votes: { readonly epoch: Epoch | undefined; readonly from: Set<string> } = { epoch: undefined, from: new Set() }
+
+  constructor(env: VerdictsEnv, heardOnMs: ReadonlyMap<string, number>) {
+    this.#env = env
+    this.#heardOnMs = heardOnMs
+  }
+
+  onMessage(from: NodeId, message: Message): void {
+    if (message.kind === 'accepted') {
+      if (this.#votes.epoch !== message.epoch) this.#votes = { epoch: message.epoch, from: new Set() }
+      this.#votes.from.add(from)
+    }
+    if (message.kind !== 'refusal' || message.reason.code !== 'veto') return
+    const text = `${from} vetoes epoch ${message.epoch}: ${message.reason.text}`
+    this.onNote('veto', text)
+    this.#env.log.info({ note: 'vetoed', peer: from }, text)
+  }
+
+  onNote(code: NoteCode, text: string): void {
+    if (code === 'veto') this.lastVeto = { at: this.#env.isoTime(), text }
+  }
+
   /** The evidence for an epoch's log entry and Fence. Undefined if it fences no node. */
-  readonly about: (membership: Membership, before: Membership | undefined) => FenceEvidence | undefined
-  readonly lastVeto: () => Veto | undefined
-}
+  about(membership: Membership, before: Membership | undefined): FenceEvidence | undefined {
+    // A new epoch makes earlier vetoes irrelevant.
+    this.lastVeto = undefined
+    const fenced = before ? newlyFenced(before, membership) : []
+    if (fenced.length === 0) return undefined
+    const own = this.#env.state()
+    const others = this.#votes.epoch === membership.epoch ? [...this.#votes.from] : []
+    // Only the proposer knows the votes.
+    const counted = others.length === 0 ? {} : { votes: [own.self.node, ...others, ...(own.epoch.hasWitnessVote ? ['the witness'] : [])] }
+    const lastHeard = Object.fromEntries(fenced.map((node) => [node, this.#lastHeard(node)]))
+    const seen = fenced.flatMap((node) => this.#lastSeenAt(node))
+    return { seenBy: own.self.node, ...counted, lastHeard, ...(seen.length > 0 && { lastSeenAt: Object.fromEntries(seen) }) }
+  }
 
-export interface VerdictsOptions {
-  readonly state: () => State
-  /** When each peer was last heard on each path: `peer path`. */
-  readonly heardOnMs: ReadonlyMap<string, number>
-  readonly paths: readonly string[]
-  readonly nowMs: () => number
-  readonly isoTime: () => string
-  readonly log: Pick<Log, 'info'>
-}
+  /** Path by path: `node 5.1 s ago, DRBD never`. */
+  #lastHeard(node: NodeId): string {
+    const { configuration, state, nowMs } = this.#env
+    const ago = (atMs = -Infinity): string => (atMs === -Infinity ? 'never' : `${((nowMs() - atMs) / 1000).toFixed(1)} s ago`)
+    const onPaths = configuration.paths.map(({ name }) => `${name} ${ago(this.#heardOnMs.get(`${node} ${name}`))}`)
+    return [...onPaths, `DRBD ${ago(state().process.contacts.get(node)?.storageAtMs)}`].join(', ')
+  }
 
-export function createVerdicts({ state, heardOnMs, paths: heartbeatPaths, nowMs, isoTime, log }: VerdictsOptions): Verdicts {
-  let lastVeto: Veto | undefined
-  let votes: { readonly epoch: Epoch | undefined; readonly from: Set<string> } = { epoch: undefined, from: new Set() }
-  const ago = (atMs = -Infinity): string => (atMs === -Infinity ? 'never' : `${((nowMs() - atMs) / 1000).toFixed(1)} s ago`)
-  /** When it was last heard, path by path: `node 5.1 s ago, DRBD never`. */
-  const evidence = (node: NodeId): string =>
-    [
-      ...heartbeatPaths.map((path) => `${path} ${ago(heardOnMs.get(`${node} ${path}`))}`),
-      `DRBD ${ago(state().process.contacts.get(node)?.storageAtMs)}`,
-    ].join(', ')
-  const lastSeenAt = (node: NodeId): readonly (readonly [string, string])[] => {
-    const atMs = Math.max(...heartbeatPaths.map((path) => heardOnMs.get(`${node} ${path}`) ?? -Infinity))
+  #lastSeenAt(node: NodeId): readonly (readonly [string, string])[] {
+    const { configuration, nowMs, isoTime } = this.#env
+    const atMs = Math.max(...configuration.paths.map(({ name }) => this.#heardOnMs.get(`${node} ${name}`) ?? -Infinity))
     const time = new Date(Date.parse(isoTime()) - (nowMs() - atMs))
     return Number.isNaN(time.getTime()) ? [] : [[node, time.toISOString()]]
   }
-  return {
-    onMessage: (from, message) => {
-      if (message.kind === 'accepted') {
-        if (votes.epoch !== message.epoch) votes = { epoch: message.epoch, from: new Set() }
-        votes.from.add(from)
-      }
-      if (message.kind !== 'refusal' || message.reason.code !== 'veto') return
-      const text = `${from} vetoes epoch ${message.epoch}: ${message.reason.text}`
-      lastVeto = { at: isoTime(), text }
-      log.info({ note: 'vetoed', peer: from }, text)
-    },
-    onNote: (code, text) => {
-      if (code === 'veto') lastVeto = { at: isoTime(), text }
-    },
-    about: (membership, before) => {
-      // A new epoch makes earlier vetoes irrelevant.
-      lastVeto = undefined
-      const fenced = before ? newlyFenced(before, membership) : []
-      if (fenced.length === 0) return undefined
-      const own = state()
-      const others = votes.epoch === membership.epoch ? [...votes.from] : []
-      // Only the proposer knows the votes.
-      const counted = others.length === 0 ? {} : { votes: [own.self.node, ...others, ...(own.epoch.hasWitnessVote ? ['the witness'] : [])] }
-      const lastHeard = Object.fromEntries(fenced.map((node) => [node, evidence(node)]))
-      const seen = fenced.flatMap(lastSeenAt)
-      return { seenBy: own.self.node, ...counted, lastHeard, ...(seen.length > 0 && { lastSeenAt: Object.fromEntries(seen) }) }
-    },
-    lastVeto: () => lastVeto,
-  }
 }
 
-// Collects everything that this agent reports, for remote support. None of it contains keys or tokens.
-
-export interface SupportReportOptions {
-  readonly client: KubeClient
-  readonly keptLog: KeptLog
-  readonly signal: AbortSignal
-  readonly status: () => unknown
-  readonly check: () => Promise<unknown>
-}
-
-export async function supportReport({ client, keptLog, signal, status, check }: SupportReportOptions) {
+/** Everything that this agent reports, for remote support. None of it contains keys or tokens. */
+export async function supportReport({ client, signal }: Env, logFile: LogFile, reporter: { status(): unknown; check(): Promise<unknown> }) {
   const fences = client.list(paths.fences, { project: (object) => object, signal }).then(
     ({ items }) => items,
-    (error: unknown) => `no API server gives them: ${error instanceof Error ? error.message : String(error)}`,
+    (error: unknown) => `no API server gives them: ${messageOf(error)}`,
   )
-  return { status: status(), check: await check(), fences: await fences, events: await keptLog.read() }
+  return { status: reporter.status(), check: await reporter.check(), fences: await fences, events: await logFile.read() }
 }

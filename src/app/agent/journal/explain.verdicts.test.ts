@@ -1,21 +1,21 @@
 import { expect, test } from 'vitest'
 import { agent, ballot, fencing, first } from '../../../../test/support/protocol-states.ts'
 import { nodeId } from '../../../consensus/protocol/ids.ts'
-import { createVerdicts } from './explain.ts'
+import { Verdicts } from './explain.ts'
 
 const AT_MS = 20_000
 
 function verdicts() {
   const made = agent('a1', { durable: { membership: first } })
   const logged: string[] = []
-  const one = createVerdicts({
+  const env = {
+    configuration: { paths: [{ name: 'node' }, { name: 'storage' }] },
     state: () => made.state,
-    heardOnMs: new Map([['b1 node', AT_MS - 5_100]]),
-    paths: ['node', 'storage'],
     nowMs: () => AT_MS,
     isoTime: () => 'noon',
-    log: { info: (_: object, text: string) => void logged.push(text) } as never,
-  })
+    log: { info: (_: object, text: string) => void logged.push(text) },
+  }
+  const one = new Verdicts(env as never, new Map([['b1 node', AT_MS - 5_100]]))
   return { one, logged }
 }
 
@@ -35,8 +35,8 @@ test('keeps who vetoed what and when', () => {
   const { one, logged } = verdicts()
   const { epoch } = fencing(first, 'b1')
   one.onMessage(nodeId('b2'), { kind: 'refusal', ballot: ballot(1), epoch, reason: { code: 'veto', text: 'b1 was heard' } })
-  expect(one.lastVeto()).toEqual({ at: 'noon', text: `b2 vetoes epoch ${epoch}: b1 was heard` })
-  expect(logged).toEqual([one.lastVeto()?.text])
+  expect(one.lastVeto).toEqual({ at: 'noon', text: `b2 vetoes epoch ${epoch}: b1 was heard` })
+  expect(logged).toEqual([one.lastVeto?.text])
   one.about(fencing(first, 'b1'), first)
-  expect(one.lastVeto()).toBeUndefined()
+  expect(one.lastVeto).toBeUndefined()
 })

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { first } from '../../../../test/support/protocol-states.ts'
 import { nodeId } from '../../../consensus/protocol/ids.ts'
-import { createOperatorWork } from './log-file.ts'
+import { OperatorWork } from './log-file.ts'
 
 const [a2, b1, b2] = ['a2', 'b1', 'b2'].map(nodeId) as [ReturnType<typeof nodeId>, ReturnType<typeof nodeId>, ReturnType<typeof nodeId>]
 const maintenance = (isOn: boolean, ...nodes: readonly (typeof a2)[]) => ({ kind: 'maintenance', nodes, isOn, by: 'ada' }) as const
@@ -11,7 +11,7 @@ const maintaining = (...nodes: readonly string[]) => ({
 })
 
 test('says who works on which nodes since when, also from before the agent began', () => {
-  const work = createOperatorWork([
+  const work = new OperatorWork([
     { time: 'monday', msg: 'epoch 3: maintenance', epoch: 3, cause: maintenance(true, b1, b2) },
     { time: 'tuesday', msg: 'epoch 4: maintenance', epoch: 4, cause: maintenance(false, b2) },
     { time: 'tuesday', msg: 'another line', cause: 'ETIMEDOUT' },
@@ -27,7 +27,7 @@ test('says who works on which nodes since when, also from before the agent began
 })
 
 test('says who suspended fencing, and when, if it knows', () => {
-  const work = createOperatorWork([])
+  const work = new OperatorWork([])
   work.onLearned({ kind: 'pause-fencing', by: 'ada' }, 'friday')
   expect(work.inForce({ ...first, fencingPausedBy: 'ada' })).toEqual([{ what: 'fencing is suspended', by: 'ada', since: 'friday' }])
   expect(work.inForce({ ...first, fencingPausedBy: 'bob' })).toEqual([{ what: 'fencing is suspended', by: 'bob' }])

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { createLog } from '../../../lib/observe/log.ts'
-import { createKeptLog } from './log-file.ts'
+import { LogFile } from './log-file.ts'
 
 let folder = ''
 beforeEach(() => {
@@ -15,18 +15,18 @@ const isWritten = (msg: string): boolean =>
   existsSync(join(folder, 'events.log')) && readFileSync(join(folder, 'events.log'), 'utf8').includes(msg)
 
 test('outlives the agent, names whom a line is about, and leaves out what was cut off', async () => {
-  const first = createKeptLog(folder, 1)
+  const first = new LogFile(folder, 1)
   const log = createLog('info', 'a1', first.add)
   log.info({ node: 'b1' }, 'b1 is silent')
   log.info({ event: 'step-done' }, 'not kept')
   expect((await first.read()).map(({ msg, node }) => [msg, node])).toEqual([['b1 is silent', 'b1']])
   await vi.waitFor(() => expect(isWritten('b1 is silent')).toBe(true), 5_000)
   appendFileSync(join(folder, 'events.log'), '{"time":"20')
-  expect((await createKeptLog(folder).read()).map(({ msg }) => msg)).toEqual(['b1 is silent'])
+  expect((await new LogFile(folder).read()).map(({ msg }) => msg)).toEqual(['b1 is silent'])
 })
 
 test('takes a bounded place, and keeps the newest', async () => {
-  const kept = createKeptLog(folder, 1)
+  const kept = new LogFile(folder, 1)
   for (const msg of ['first', 'second', 'third']) {
     kept.add(`${JSON.stringify({ time: '', msg, filling: 'x'.repeat(600_000) })}\n`)
     await vi.waitFor(() => expect(isWritten(msg)).toBe(true), 5_000)
@@ -36,8 +36,8 @@ test('takes a bounded place, and keeps the newest', async () => {
 })
 
 test('has the last line of an agent that ends', async () => {
-  const kept = createKeptLog(folder)
+  const kept = new LogFile(folder)
   createLog('info', 'a1', kept.add).fatal('it ends')
-  await kept.writeNow()
+  await kept.flush()
   expect(isWritten('it ends')).toBe(true)
 })

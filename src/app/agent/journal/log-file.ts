@@ -15,50 +15,48 @@ export interface LogLine {
   readonly [field: string]: unknown
 }
 
-export interface KeptLog {
-  readonly add: (line: string) => void
+export class LogFile {
+  readonly #file: string
+  readonly #writeAfterMs: number
+  #waiting = ''
+  #isWriting = false
+
+  constructor(stateDirectory: string, writeAfterMs = WRITE_AFTER_MS) {
+    this.#file = `${stateDirectory}/events.log`
+    this.#writeAfterMs = writeAfterMs
+  }
+
+  readonly add = (line: string): void => {
+    if (line.includes(LEFT_OUT) || this.#waiting.length > MAX_BYTES) return
+    this.#waiting += line
+    if (!this.#isWriting) this.#flushLater()
+  }
+
   /** Oldest first. */
-  readonly read: () => Promise<readonly LogLine[]>
-  /** Flushes before the agent exits. Never rejects. */
-  readonly writeNow: () => Promise<void>
-}
+  async read(): Promise<readonly LogLine[]> {
+    const unwritten = this.#waiting
+    const texts = await Promise.all([`${this.#file}.1`, this.#file].map(async (part) => disk.readFile(part, 'utf8').catch(() => '')))
+    return linesOf(`${texts.join('')}${unwritten}`)
+  }
 
-export function createKeptLog(stateDirectory: string, writeAfterMs = WRITE_AFTER_MS): KeptLog {
-  const file = `${stateDirectory}/events.log`
-  const older = `${file}.1`
-  let waiting = ''
-  let isWriting = false
-
-  const write = async (): Promise<void> => {
-    const text = waiting
-    waiting = ''
+  /** Never rejects. */
+  async flush(): Promise<void> {
+    const text = this.#waiting
+    this.#waiting = ''
     try {
-      const { size } = await disk.stat(file).catch(() => ({ size: 0 }))
-      if (size > MAX_BYTES) await disk.rename(file, older)
-      await disk.appendFile(file, text, { mode: 0o600 })
+      const { size } = await disk.stat(this.#file).catch(() => ({ size: 0 }))
+      if (size > MAX_BYTES) await disk.rename(this.#file, `${this.#file}.1`)
+      await disk.appendFile(this.#file, text, { mode: 0o600 })
     } catch {
       // The log itself has these lines as well.
     }
-    isWriting = false
-    if (waiting !== '') later()
-  }
-  const later = (): void => {
-    isWriting = true
-    setTimeout(() => void write(), writeAfterMs).unref()
+    this.#isWriting = false
+    if (this.#waiting !== '') this.#flushLater()
   }
 
-  return {
-    add: (line) => {
-      if (line.includes(LEFT_OUT) || waiting.length > MAX_BYTES) return
-      waiting += line
-      if (!isWriting) later()
-    },
-    read: async () => {
-      const unwritten = waiting
-      const texts = await Promise.all([older, file].map(async (part) => disk.readFile(part, 'utf8').catch(() => '')))
-      return linesOf(`${texts.join('')}${unwritten}`)
-    },
-    writeNow: write,
+  #flushLater(): void {
+    this.#isWriting = true
+    setTimeout(() => void this.flush(), this.#writeAfterMs).unref()
   }
 }
 
@@ -73,8 +71,6 @@ const linesOf = (text: string): readonly LogLine[] =>
     }
   })
 
-// Records who suspended fencing or started maintenance, and when. The membership does not keep that. Pure.
-
 interface Begun {
   readonly by: string
   /** RFC 3339. */
@@ -85,36 +81,34 @@ export interface WorkInForce extends Partial<Begun> {
   readonly what: string
 }
 
-export interface OperatorWork {
-  readonly onLearned: (cause: Cause, at: string) => void
-  readonly inForce: (membership: Membership | undefined) => readonly WorkInForce[]
-}
+/** Records who suspended fencing or started maintenance, and when. The membership does not keep that. */
+export class OperatorWork {
+  #suspended: Begun | undefined
+  readonly #maintained = new Map<string, Begun>()
 
-/** @param before the log of this agent's earlier runs */
-export function createOperatorWork(before: readonly LogLine[]): OperatorWork {
-  let suspended: Begun | undefined
-  const maintained = new Map<string, Begun>()
-  const onLearned = (cause: Cause, since: string): void => {
-    if (cause.kind === 'pause-fencing') suspended = { by: cause.by, since }
+  /** @param before the log of this agent's earlier runs */
+  constructor(before: readonly LogLine[]) {
+    for (const { cause, epoch, time } of before)
+      if (typeof epoch === 'number' && typeof cause === 'object' && cause !== null) this.onLearned(cause as Cause, time)
+  }
+
+  onLearned(cause: Cause, since: string): void {
+    if (cause.kind === 'pause-fencing') this.#suspended = { by: cause.by, since }
     if (cause.kind !== 'maintenance') return
     for (const node of cause.nodes)
-      if (cause.isOn) maintained.set(node, { by: cause.by, since })
-      else maintained.delete(node)
+      if (cause.isOn) this.#maintained.set(node, { by: cause.by, since })
+      else this.#maintained.delete(node)
   }
-  for (const { cause, epoch, time } of before)
-    if (typeof epoch === 'number' && typeof cause === 'object' && cause !== null) onLearned(cause as Cause, time)
-  return {
-    onLearned,
-    inForce: (membership) => {
-      if (!membership) return []
-      const by = membership.fencingPausedBy
-      const nodes = membership.members.filter(({ isInMaintenance }) => isInMaintenance).map(({ node }) => node)
-      const together = Map.groupBy(nodes, (node) => JSON.stringify(maintained.get(node) ?? {}))
-      return [
-        // Somebody else may have suspended it since.
-        ...(by === null ? [] : [{ what: 'fencing is suspended', by, ...(suspended?.by === by && { since: suspended.since }) }]),
-        ...[...together.values()].map((ones) => ({ what: `${ones.join(', ')} in maintenance`, ...maintained.get(ones[0] ?? '') })),
-      ]
-    },
+
+  inForce(membership: Membership | undefined): readonly WorkInForce[] {
+    if (!membership) return []
+    const by = membership.fencingPausedBy
+    const nodes = membership.members.filter(({ isInMaintenance }) => isInMaintenance).map(({ node }) => node)
+    const together = Map.groupBy(nodes, (node) => JSON.stringify(this.#maintained.get(node) ?? {}))
+    return [
+      // Somebody else may have suspended it since.
+      ...(by === null ? [] : [{ what: 'fencing is suspended', by, ...(this.#suspended?.by === by && { since: this.#suspended.since }) }]),
+      ...[...together.values()].map((ones) => ({ what: `${ones.join(', ')} in maintenance`, ...this.#maintained.get(ones[0] ?? '') })),
+    ]
   }
 }

@@ -6,7 +6,7 @@ import { agent, fencing, first } from '../../../../test/support/protocol-states.
 import { nodeId } from '../../../consensus/protocol/ids.ts'
 import type { Input } from '../../../consensus/protocol/state.ts'
 import { step } from '../../../consensus/protocol/step.ts'
-import { createRecorder } from './recorder.ts'
+import { Recorder } from './recorder.ts'
 import { replay, recordedVerdictOf, written } from './recording.ts'
 
 const learned = fencing(first, 'b1', 'b2')
@@ -54,7 +54,7 @@ test('maps, sets and infinite times come back as they were', () => {
 test('a fence is recorded with all that led to it, in its order, also what comes all the time', async () => {
   const stateDirectory = mkdtempSync(join(tmpdir(), 'roomfence-recorder-'))
   onTestFinished(() => rmSync(stateDirectory, { recursive: true }))
-  const recorder = createRecorder({ stateDirectory, version: '1.0.0', node: 'a2', isoTime: () => 'noon', sleep: async () => undefined })
+  const recorder = new Recorder({ stateDirectory, version: '1.0.0', node: 'a2', isoTime: () => 'noon', sleep: async () => undefined })
   const { state } = agent('a2', { durable: { membership: first } })
   const from = nodeId('a1')
   const ack: Input = {

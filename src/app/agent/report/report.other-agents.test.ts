@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { agent, first } from '../../../../test/support/protocol-states.ts'
-import { introduceAgent } from '../genesis/introduce.ts'
+import { Introduction } from '../genesis/introduce.ts'
 import { readOtherAgents } from './report.ts'
 
 const WALL_MS = 1_800_000_000_000
@@ -14,15 +14,8 @@ async function writtenByAgent(): Promise<object> {
   let metadata = {}
   const client = { get: async () => ({}), patchMerge: async (_path: string, patch: { metadata: object }) => ({ metadata } = patch) }
   const sleep = async (): Promise<void> => stopping.abort()
-  await introduceAgent({
-    ...clocks,
-    client,
-    self: state.self,
-    state: () => state,
-    version: '1.2.3',
-    sleep,
-    signal: stopping.signal,
-  } as never)
+  const env = { ...clocks, client, state: () => state, sleep, signal: stopping.signal }
+  await new Introduction(env as never, {} as never, {} as never, { ...clocks, version: '1.2.3', leftoverBootGuard: undefined }).run()
   return metadata
 }
 

@@ -6,7 +6,7 @@ import { storePolicies } from '../../../../test/support/stored-policies.ts'
 import { nextEpoch } from '../../../consensus/protocol/membership.ts'
 import type { Input } from '../../../consensus/protocol/state.ts'
 import { createLog } from '../../../lib/observe/log.ts'
-import { createWritten } from './cluster-requests.ts'
+import { ClusterRequests } from './cluster-requests.ts'
 
 const LATER = 20_000
 let bed: FailoverBed
@@ -28,7 +28,7 @@ function reader(membership = fencing(first, 'b1', 'b2')) {
   const confirmed: string[] = []
   const fed: Input[] = []
   const clock = { nowMs: LATER }
-  const written = createWritten({
+  const written = new ClusterRequests({
     client: bed.client,
     nowMs: () => clock.nowMs,
     isoTime: () => new Date().toISOString(),
@@ -40,7 +40,7 @@ function reader(membership = fencing(first, 'b1', 'b2')) {
     },
     reported: () => undefined,
     onUnfenceWritten: () => {},
-    isDryRun: false,
+    configuration: { isDryRun: false },
     signal: over.signal,
     log: createLog('fatal', 'test'),
   })

@@ -11,23 +11,12 @@ import { fenceId } from '../../../domain/failover/fence/names.ts'
 import { at, listAt, numberAt, textAt, texts } from '../../../lib/kubernetes/reading.ts'
 import { paths } from '../../../lib/kubernetes/resources.ts'
 import { type Collection, startCollection } from '../../../lib/kubernetes/watch.ts'
-import { createPoll } from '../../../lib/time/poll.ts'
-import { createNodeConfirmations } from './node-confirmations.ts'
-import { createOpenRequests, type OpenRequests, type OpenRequestsOptions } from './open-requests.ts'
+import { createPoll, type Poll } from '../../../lib/time/poll.ts'
+import { NodeConfirmations } from './node-confirmations.ts'
+import { OpenRequests } from './open-requests.ts'
 import { missingPolicies } from './policies.ts'
 import { type Circumstances, replyOnFence, replyToRequest, requestOf, type WrittenRequest } from './replies.ts'
-import { evidenceOfLife, replyText, type RequestReply } from './request.ts'
-
-export interface WrittenOptions extends OpenRequestsOptions {
-  readonly isoTime: () => string
-}
-
-export interface Written {
-  /** The control socket adds its requests here too. */
-  readonly open: OpenRequests
-  /** Called about twice a second. */
-  readonly review: () => void
-}
+import { evidenceOfLife, replyText, type RequestEnv, type RequestReply } from './request.ts'
 
 interface RequestObject extends WrittenRequest {
   readonly name: string
@@ -67,98 +56,107 @@ const isReader = (state: State, nowMs: number): boolean =>
   nowMs - state.process.awakeSinceMs >= state.timings.detectMs &&
   coordinator(state, nowMs) === state.self.node
 
-export function createWritten(options: WrittenOptions): Written {
-  const { client, nowMs, state, signal, log } = options
-  const open = createOpenRequests(options)
-  const onNodes = createNodeConfirmations({ ...options, begin: open.begin })
-  let requests: Collection<RequestObject> | undefined
-  let lookedAtMs = -Infinity
-  signal.addEventListener('abort', () => requests?.stop())
+export class ClusterRequests {
+  /** The control socket adds its requests here too. */
+  readonly open: OpenRequests
+  readonly #env: RequestEnv
+  readonly #onNodes: NodeConfirmations
+  readonly #replying: Poll<[Membership]>
+  #requests: Collection<RequestObject> | undefined
+  #fencesReadAtMs = -Infinity
 
-  const reply = async (membership: Membership): Promise<void> => {
+  constructor(env: RequestEnv) {
+    this.#env = env
+    this.open = new OpenRequests(env)
+    this.#onNodes = new NodeConfirmations(env, this.open)
+    const onError = (error: unknown): number => {
+      env.log.debug({ error }, "could not read or answer operators' requests")
+      return RETRY_MS
+    }
+    this.#replying = createPoll((membership) => this.#reply(membership), { nowMs: env.nowMs, everyMs: 0, onError })
+    env.signal.addEventListener('abort', () => this.#stopWatching())
+  }
+
+  /** Call it several times a second. */
+  review(): void {
+    const { client, state, nowMs, signal } = this.#env
+    this.open.review()
+    const { membership } = state().durable
+    if (signal.aborted || !membership || !isReader(state(), nowMs())) return this.#stopWatching()
+    // The watch stays meanwhile.
+    if (!isReliable(state())) return
+    this.#requests ??= startCollection({ client, path: paths.operatorRequests, project: requestObject, keyOf: ({ name }) => name })
+    this.#replying.runIfDue(membership)
+  }
+
+  #stopWatching(): void {
+    this.#requests?.stop()
+    this.#requests = undefined
+    this.#onNodes.stop()
+  }
+
+  async #reply(membership: Membership): Promise<void> {
+    const env = this.#env
     const failed: unknown[] = []
     /** A failed reply must not block other requests. */
     const beside = async (work: Promise<void>): Promise<void> => work.catch((error: unknown) => void failed.push(error))
-    for (const request of requests?.items().values() ?? [])
-      if (!request.hasReply) await beside(replyOn(request, open.begin, options).then((replied) => requests?.put(replied)))
-    await beside(onNodes.review(membership))
+    for (const request of this.#requests?.items().values() ?? [])
+      if (!request.hasReply) await beside(replyOn(request, this.open, env).then((replied) => this.#requests?.put(replied)))
+    await beside(this.#onNodes.review(membership))
     const unanswered = failed.length
-    const epochs = fencesToRead(membership, nowMs() - lookedAtMs, options)
-    for (const epoch of epochs) await beside(hearFence(epoch, membership, options))
-    if (epochs.length > 0 && failed.length === unanswered) lookedAtMs = nowMs()
+    const epochs = fencesToRead(membership, env.nowMs() - this.#fencesReadAtMs, env)
+    for (const epoch of epochs) await beside(hearFence(epoch, membership, env))
+    if (epochs.length > 0 && failed.length === unanswered) this.#fencesReadAtMs = env.nowMs()
     if (failed.length > 0) throw failed[0]
-  }
-  const onError = (error: unknown): number => {
-    log.debug({ error }, "could not read or answer operators' requests")
-    return RETRY_MS
-  }
-  const replying = createPoll(reply, { nowMs, everyMs: 0, onError })
-
-  return {
-    open,
-    review: () => {
-      open.review()
-      const { membership } = state().durable
-      if (signal.aborted || !membership || !isReader(state(), nowMs())) {
-        requests?.stop()
-        requests = undefined
-        onNodes.stop()
-        return
-      }
-      // The watch stays meanwhile.
-      if (!isReliable(state())) return
-      requests ??= startCollection({ client, path: paths.operatorRequests, project: requestObject, keyOf: ({ name }) => name })
-      replying.runIfDue(membership)
-    },
   }
 }
 
 /** The epochs of the fences that are due to be read. */
-function fencesToRead({ members }: Membership, sinceMs: number, { state, nowMs }: WrittenOptions): readonly number[] {
+function fencesToRead({ members }: Membership, sinceMs: number, { state, nowMs }: RequestEnv): readonly number[] {
   const fenced = members.filter(({ standing }) => standing === 'fenced')
   const epochs = [...new Set(fenced.map(({ lastFence }) => lastFence))]
   const isWaiting = fenced.some(({ node }) => !nodeProof(state(), node, nowMs(), 'kernel').isProved)
   return sinceMs >= Math.max(isWaiting ? WAITING_EVERY_MS : PROVED_EVERY_MS, A_FENCE_MS * epochs.length) ? epochs : []
 }
 
-async function circumstances({ client, nowMs, isoTime, signal }: WrittenOptions): Promise<Circumstances> {
+async function circumstances({ client, nowMs, isoTime, signal }: RequestEnv): Promise<Circumstances> {
   const missing = await missingPolicies(client, { signal })
   return { nowMs: nowMs(), isoTime: isoTime(), missingPolicies: missing }
 }
 
-const written = (reply: RequestReply, { state }: WrittenOptions): WrittenReply => ({
+const written = (reply: RequestReply, { state }: RequestEnv): WrittenReply => ({
   reply: reply.isAccepted ? 'Accepted' : 'Rejected',
   text: replyText(reply),
   repliedBy: state().self.node,
 })
 
 /** The reply is written before the request takes effect, so that no other agent executes it again. */
-async function replyOn(request: RequestObject, begin: OpenRequests['begin'], options: WrittenOptions): Promise<RequestObject> {
-  const { client, state, isoTime, signal, log, reported } = options
-  const reply = replyToRequest(state(), request, await circumstances(options), reported)
+async function replyOn(request: RequestObject, open: OpenRequests, env: RequestEnv): Promise<RequestObject> {
+  const { client, state, isoTime, signal, log, reported } = env
+  const reply = replyToRequest(state(), request, await circumstances(env), reported)
   if (!reply) return request
   const { name, resourceVersion, asked } = request
-  const status = { ...written(reply, options), repliedAt: isoTime() }
+  const status = { ...written(reply, env), repliedAt: isoTime() }
   const replied = await client.patchMerge(`${paths.operatorRequest(name)}/status`, { metadata: { resourceVersion }, status }, { signal })
   log.warn({ request }, `OperatorRequest ${name}: ${replyText(reply)}`)
-  if (reply.isAccepted && typeof asked !== 'string') begin(asked, reply.nodes)
+  if (reply.isAccepted && typeof asked !== 'string') open.begin(asked, reply.nodes)
   return requestObject(replied)
 }
 
-async function hearFence(epoch: number, { clusterId }: Membership, options: WrittenOptions): Promise<void> {
-  const fence = await readFence(options.client, fenceId(epoch), { signal: options.signal })
-  if (fence?.spec.clusterId === clusterId) await hearConfirmation(fence, options)
+async function hearFence(epoch: number, { clusterId }: Membership, env: RequestEnv): Promise<void> {
+  const fence = await readFence(env.client, fenceId(epoch), { signal: env.signal })
+  if (fence?.spec.clusterId === clusterId) await hearConfirmation(fence, env)
 }
 
 /** An accepted confirmation lasts as long as its fence. A restarted agent reads it from here. */
-async function hearConfirmation(fence: Fence, options: WrittenOptions): Promise<void> {
-  const { client, state, nowMs, signal, log, feed } = options
+async function hearConfirmation(fence: Fence, env: RequestEnv): Promise<void> {
+  const { client, state, nowMs, signal, log, feed } = env
   const { confirmation, status } = fence
   if (!confirmation) return
   const { by, at: writtenAt, nodes } = confirmation
   if (status.confirmation?.by !== by || status.confirmation.at !== writtenAt) {
-    const reply = replyOnFence(state(), fence, confirmation, await circumstances(options))
-    await writeConfirmationReply(client, fence, { ...written(reply, options), by, at: writtenAt }, { signal })
+    const reply = replyOnFence(state(), fence, confirmation, await circumstances(env))
+    await writeConfirmationReply(client, fence, { ...written(reply, env), by, at: writtenAt }, { signal })
     log.warn({ fence: fence.name, confirmation }, `${fence.name}: ${replyText(reply)}`)
     if (reply.isAccepted) feed({ kind: 'confirm-dead', nodes: reply.nodes, by })
     return

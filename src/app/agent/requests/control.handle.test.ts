@@ -8,7 +8,7 @@ import { nextEpoch, withMaintenance } from '../../../consensus/protocol/membersh
 import type { Input } from '../../../consensus/protocol/state.ts'
 import { createLog } from '../../../lib/observe/log.ts'
 import { handleRequest } from './control.ts'
-import { createOpenRequests } from './open-requests.ts'
+import { OpenRequests } from './open-requests.ts'
 
 let bed: FailoverBed
 let over: AbortController
@@ -26,6 +26,7 @@ async function prepared(isDryRun = false) {
   state.process.isApiReachable = true
   const fed: Input[] = []
   const written: unknown[] = []
+  const reported = (node: NodeId) => (node === 'a2' ? [storageEntry('b1', { resource: 'pvc-2', isPeerUpToDate: false })] : undefined)
   const options = {
     client: bed.client,
     nowMs: () => 0,
@@ -33,15 +34,18 @@ async function prepared(isDryRun = false) {
     feed: (input: Input) => void fed.push(input),
     onUnfenceWritten: () => void written.push(['b1', 'b2'].map((node) => annotationsOf(node)['roomfence.io/unfence'])),
     datastore: undefined,
-    doubtedReplicas: () => ['pvc-3', 'pvc-4'],
-    testWatchdog: () => 'put it in maintenance first',
-    useReplica: (resource: string, by: string) => ({ isAccepted: true as const, nodes: [], text: `${resource} ${by}` }),
-    reported: (node: NodeId) => (node === 'a2' ? [storageEntry('b1', { resource: 'pvc-2', isPeerUpToDate: false })] : undefined),
-    isDryRun,
+    watchdog: { test: () => 'put it in maintenance first' },
+    storage: {
+      awaitingApproval: () => ['pvc-3', 'pvc-4'],
+      useReplica: (resource: string, by: string) => ({ isAccepted: true as const, nodes: [], text: `${resource} ${by}` }),
+      reported,
+    },
+    reported,
+    configuration: { isDryRun },
     signal: over.signal,
     log: createLog('fatal', 'test'),
   }
-  return { fed, written, options: { ...options, open: createOpenRequests(options) } }
+  return { fed, written, options: { ...options, open: new OpenRequests(options) } }
 }
 
 const maintenanceOf = (...nodes: readonly string[]) => ({

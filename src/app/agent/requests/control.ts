@@ -3,9 +3,11 @@ import { chmodSync, rmSync } from 'node:fs'
 import { createServer, type IncomingMessage } from 'node:http'
 import { join } from 'node:path'
 import * as z from 'zod/mini'
+import type { Env } from '../../../domain/env.ts'
 import type { Log } from '../../../lib/observe/log.ts'
+import { messageOf } from '../../../lib/problem.ts'
 import { requestTypeOf, requestTypes } from './list.ts'
-import type { OpenRequests, OpenRequestsOptions } from './open-requests.ts'
+import type { OpenRequests } from './open-requests.ts'
 import { replyTo } from './replies.ts'
 import { type NodeParts, type OperatorRequest, replyText, type RequestReply } from './request.ts'
 
@@ -17,20 +19,14 @@ export interface ControlOptions {
   readonly log: Log
 }
 
-export interface Control {
-  stop(): Promise<void>
-}
-
 export const controlSocket = (stateDirectory: string): string => join(stateDirectory, 'control.sock')
 
 const MAX_BODY_LENGTH = 64 * 1024
 
-const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error))
-
 export const pathOf = (kind: OperatorRequest['kind']): string => `/${kind}`
 
 /** The agent works without its socket, so a failure is only logged. */
-export async function startControl({ path, reads, reply, log }: ControlOptions): Promise<Control> {
+export async function startControl({ path, reads, reply, log }: ControlOptions): Promise<{ stop(): Promise<void> }> {
   const server = createServer((request, response) => {
     const answer = (code: number, value: unknown): void => {
       response.writeHead(code, { 'content-type': 'application/json', 'cache-control': 'no-store' })
@@ -100,19 +96,13 @@ async function readBody(request: IncomingMessage): Promise<string> {
   return Buffer.concat(chunks).toString('utf8')
 }
 
-// Answers a request on the control socket.
-
-export interface HandleOptions extends NodeParts, Pick<OpenRequestsOptions, 'nowMs' | 'reported' | 'log'> {
-  readonly open: OpenRequests
-}
-
 /** A waiting command repeats its request every two seconds. The request therefore ends soon after the command does. */
 const OPEN_FOR_MS = 5_000
 
-export function handleRequest(request: OperatorRequest, options: HandleOptions): RequestReply {
-  const { state, nowMs, reported, open, log } = options
+export function handleRequest(request: OperatorRequest, parts: Env & NodeParts & { readonly open: OpenRequests }): RequestReply {
+  const { state, nowMs, storage, open, log } = parts
   const type = requestTypeOf(request)
-  const reply = 'run' in type ? type.run(request, options) : replyTo(state(), request, nowMs(), reported)
+  const reply = 'run' in type ? type.run(request, parts) : replyTo(state(), request, nowMs(), storage.reported)
   if (reply.isAccepted) open.begin(request, reply.nodes, OPEN_FOR_MS)
   log.warn({ request }, replyText(reply))
   const { nodes = [], outcome, waitsFor = '' } = open.progress(request) ?? {}

@@ -17,9 +17,9 @@ export const useReplicaRequest = defineRequest({
       },
     },
   ],
-  run({ resource, isAll = false, by }, { useReplica, doubtedReplicas }) {
+  run({ resource, isAll = false, by }, { storage }) {
     if (isAll === (resource !== undefined)) return reject('give either --resource NAME or --all')
-    const replies = (resource === undefined ? doubtedReplicas() : [resource]).map((name) => useReplica(name, by))
+    const replies = (resource === undefined ? storage.awaitingApproval() : [resource]).map((name) => storage.useReplica(name, by))
     const text = replies.map(replyText).join('\n') || 'no replica on this node waits for a decision'
     return replies.every(({ isAccepted }) => isAccepted) ? accept(text) : reject(text)
   },
@@ -57,8 +57,8 @@ export const watchdogTestRequest = defineRequest({
   kind: 'watchdog-test',
   schema: z.strictObject(authorField),
   commands: [],
-  run(_, { state, testWatchdog }) {
-    const reason = testWatchdog()
+  run(_, { state, watchdog }) {
+    const reason = watchdog.test()
     return reason === undefined
       ? accept('the watchdog is not petted any more: it resets this node now', [state().self.node])
       : reject(reason)

@@ -127,11 +127,11 @@ export const unfenceNodesRequest = defineRequest({
     const notes = [...(maintained.length > 0 ? [`and not of ${ending}`] : []), ...(alone === undefined ? [] : [`but ${alone}`])]
     return accept([`the un-fence of ${wanted.join(', ')} is requested`, ...notes].join(', '), wanted)
   },
-  async act({ by, isForced }, nodes, options) {
-    if (options.isDryRun) return ''
-    const fenced = nodes.filter((node) => options.state().epoch.fences.has(node))
-    const replies = await Promise.all(fenced.map(async (node) => writeUnfenceRequest(node, unfenceValue(by, isForced), options)))
-    options.onUnfenceWritten()
+  async act({ by, isForced }, nodes, env) {
+    if (env.configuration.isDryRun) return ''
+    const fenced = nodes.filter((node) => env.state().epoch.fences.has(node))
+    const replies = await Promise.all(fenced.map(async (node) => writeUnfenceRequest(node, unfenceValue(by, isForced), env)))
+    env.onUnfenceWritten()
     return [...new Set(replies.filter((reply) => reply !== undefined))].join('; ')
   },
   outcome(_, nodes, { state, membership, nowMs }) {

@@ -9,26 +9,16 @@ import { type NodeId, nodeId } from '../../../consensus/protocol/ids.ts'
 import { type Membership, memberOf } from '../../../consensus/protocol/membership.ts'
 import { nodeProof } from '../../../consensus/protocol/proof.ts'
 import type { State } from '../../../consensus/protocol/state.ts'
+import type { Env } from '../../../domain/env.ts'
 import { CONFIRM_DEAD_ANNOTATION, fenceId } from '../../../domain/failover/fence/names.ts'
-import type { KubeClient } from '../../../lib/kubernetes/client.ts'
 import { isKubeError } from '../../../lib/kubernetes/errors.ts'
 import { textAt } from '../../../lib/kubernetes/reading.ts'
 import { paths } from '../../../lib/kubernetes/resources.ts'
-import { startCollection } from '../../../lib/kubernetes/watch.ts'
-import type { Log } from '../../../lib/observe/log.ts'
+import { type Collection, startCollection } from '../../../lib/kubernetes/watch.ts'
+import type { OpenRequests } from './open-requests.ts'
 import { missingPolicies, POLICIES } from './policies.ts'
 import { replyToRequest } from './replies.ts'
-import { authorName, NAME_RULE, type OperatorRequest, type RequestReply } from './request.ts'
-
-interface Options {
-  readonly client: KubeClient
-  readonly state: () => State
-  readonly nowMs: () => number
-  readonly isoTime: () => string
-  readonly signal: AbortSignal
-  readonly log: Log
-  readonly begin: (request: OperatorRequest, nodes: readonly NodeId[]) => void
-}
+import { authorName, NAME_RULE, type RequestReply } from './request.ts'
 
 interface Annotated {
   readonly node: NodeId
@@ -54,32 +44,8 @@ const annotatedOf = (object: unknown): Annotated => ({
   value: textAt(object, 'metadata', 'annotations', CONFIRM_DEAD_ANNOTATION),
 })
 
-function watchAnnotations({ client, nowMs, isoTime }: Options) {
-  let known = new Map<string, Annotated>()
-  let changedAtMs = -Infinity
-  const nodes = startCollection({
-    client,
-    path: paths.nodes,
-    project: annotatedOf,
-    keyOf: ({ node }) => node,
-    onChange: ({ type, item }) => {
-      if (!item) known = new Map(nodes.items())
-      else if (type === 'deleted') known.delete(item.node)
-      else {
-        const before = known.get(item.node)
-        const isWritten = before !== undefined && before.value !== item.value
-        if (isWritten) changedAtMs = nowMs()
-        known.set(item.node, { ...item, writtenAt: isWritten ? isoTime() : before?.writtenAt })
-      }
-    },
-  })
-  const unanswered = (): readonly Annotated[] =>
-    nowMs() - changedAtMs < BATCH_MS ? [] : [...known.values()].filter(({ value }) => !/^(?:$|accepted: |rejected: )/.test(value))
-  return { unanswered, stop: () => nodes.stop() }
-}
-
-async function judge({ node, value, writtenAt }: Annotated, membership: Membership, options: Options): Promise<RequestReply | undefined> {
-  const { client, signal, state, nowMs, isoTime } = options
+async function judge({ node, value, writtenAt }: Annotated, membership: Membership, env: Env): Promise<RequestReply | undefined> {
+  const { client, signal, state, nowMs, isoTime } = env
   if (writtenAt === undefined) return { isAccepted: false, reason: 'its age and author cannot be verified' }
   const { epoch, clusterId } = membership
   const member = memberOf(membership, node)
@@ -97,16 +63,16 @@ async function judge({ node, value, writtenAt }: Annotated, membership: Membersh
 }
 
 /** @returns whether the confirmation was accepted */
-async function answer(annotated: Annotated, membership: Membership, options: Options): Promise<boolean> {
+async function answer(annotated: Annotated, membership: Membership, env: Env): Promise<boolean> {
   const { node, value, resourceVersion } = annotated
-  const reply = await judge(annotated, membership, options)
+  const reply = await judge(annotated, membership, env)
   if (!reply) return false
   const text = reply.isAccepted
     ? `accepted: ${reply.text}`
     : `rejected: ${reply.reason}. Use: kubectl roomfence confirm-dead --node ${node}`
   const metadata = { resourceVersion, annotations: { [CONFIRM_DEAD_ANNOTATION]: text } }
-  await options.client.patchMerge(paths.node(node), { metadata }, { signal: options.signal })
-  options.log.warn({ node, value }, `${CONFIRM_DEAD_ANNOTATION} on ${node} is ${text}`)
+  await env.client.patchMerge(paths.node(node), { metadata }, { signal: env.signal })
+  env.log.warn({ node, value }, `${CONFIRM_DEAD_ANNOTATION} on ${node} is ${text}`)
   return reply.isAccepted
 }
 
@@ -119,33 +85,63 @@ const isAnyNodeInDoubt = (state: State, { members }: Membership, nowMs: number):
 /** Accepted nodes are requested together for this long, because the loss of a room needs all of its nodes in one request. */
 const COMBINE_MS = 600_000
 
-export function createNodeConfirmations(options: Options) {
-  const { state, nowMs, begin, signal } = options
-  let watch: ReturnType<typeof watchAnnotations> | undefined
-  let accepted: readonly { readonly node: NodeId; readonly epoch: number; readonly atMs: number }[] = []
-  const stop = (): void => {
-    watch?.stop()
-    watch = undefined
-    accepted = []
+export class NodeConfirmations {
+  readonly #env: Env
+  readonly #open: OpenRequests
+  #nodes: Collection<Annotated> | undefined
+  #known = new Map<string, Annotated>()
+  #changedAtMs = -Infinity
+  #accepted: readonly { readonly node: NodeId; readonly epoch: number; readonly atMs: number }[] = []
+
+  constructor(env: Env, open: OpenRequests) {
+    this.#env = env
+    this.#open = open
   }
-  signal.addEventListener('abort', stop)
-  const dropOutdated = (): void => {
-    accepted = accepted.filter(
+
+  async review(membership: Membership): Promise<void> {
+    const { state, nowMs, signal } = this.#env
+    if (signal.aborted || !isAnyNodeInDoubt(state(), membership, nowMs())) return this.stop()
+    this.#nodes ??= this.#watch()
+    const unanswered = [...this.#known.values()].filter(({ value }) => !/^(?:$|accepted: |rejected: )/.test(value))
+    const pending = nowMs() - this.#changedAtMs < BATCH_MS ? [] : unanswered
+    const results = await Promise.allSettled(pending.map((annotated) => answer(annotated, membership, this.#env)))
+    const added = pending.filter((_, index) => results[index]?.status === 'fulfilled' && results[index].value)
+    this.#accepted = [...this.#accepted, ...added.map(({ node }) => ({ node, epoch: membership.epoch, atMs: nowMs() }))].filter(
       ({ node, epoch, atMs }) =>
         epoch === state().durable.membership?.epoch && nowMs() - atMs < COMBINE_MS && !signOfLife(state(), node, nowMs()),
     )
-  }
-  const review = async (membership: Membership): Promise<void> => {
-    if (signal.aborted || !isAnyNodeInDoubt(state(), membership, nowMs())) return stop()
-    watch ??= watchAnnotations(options)
-    const pending = watch.unanswered()
-    const results = await Promise.allSettled(pending.map((annotated) => answer(annotated, membership, options)))
-    const added = pending.filter((_, index) => results[index]?.status === 'fulfilled' && results[index].value)
-    accepted = [...accepted, ...added.map(({ node }) => ({ node, epoch: membership.epoch, atMs: nowMs() }))]
-    dropOutdated()
-    const nodes = [...new Set(accepted.map(({ node }) => node))]
-    if (added[0] && nodes.length > 0) begin({ kind: 'confirm-dead', rooms: [], nodes, by: authorOf(added[0].value) }, nodes)
+    const nodes = [...new Set(this.#accepted.map(({ node }) => node))]
+    if (added[0] && nodes.length > 0) this.#open.begin({ kind: 'confirm-dead', rooms: [], nodes, by: authorOf(added[0].value) }, nodes)
     for (const result of results) if (result.status === 'rejected') throw result.reason
   }
-  return { review, stop }
+
+  stop(): void {
+    this.#nodes?.stop()
+    this.#nodes = undefined
+    this.#known.clear()
+    this.#accepted = []
+  }
+
+  /** It is not the shared watch, whose new list for another subscriber would hide when a value was written. */
+  #watch(): Collection<Annotated> {
+    const { client, nowMs, isoTime } = this.#env
+    const nodes: Collection<Annotated> = startCollection({
+      client,
+      path: paths.nodes,
+      project: annotatedOf,
+      keyOf: ({ node }) => node,
+      onChange: ({ type, item }) => {
+        if (nodes !== this.#nodes) return
+        if (!item) this.#known = new Map(nodes.items())
+        else if (type === 'deleted') this.#known.delete(item.node)
+        else {
+          const before = this.#known.get(item.node)
+          const isWritten = before !== undefined && before.value !== item.value
+          if (isWritten) this.#changedAtMs = nowMs()
+          this.#known.set(item.node, { ...item, writtenAt: isWritten ? isoTime() : before?.writtenAt })
+        }
+      },
+    })
+    return nodes
+  }
 }

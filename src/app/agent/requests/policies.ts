@@ -1,13 +1,11 @@
 /** Checks that the shipped admission policies are in force. Only they verify the author of a request. */
-import type { State } from '../../../consensus/protocol/state.ts'
+import type { Env } from '../../../domain/env.ts'
 import { refusalReason } from '../../../domain/failover/executor/rbac.ts'
 import type { CallOptions, KubeClient } from '../../../lib/kubernetes/client.ts'
 import { isKubeError } from '../../../lib/kubernetes/errors.ts'
 import { at, listAt, textAt, texts } from '../../../lib/kubernetes/reading.ts'
 import { paths } from '../../../lib/kubernetes/resources.ts'
-import type { Log } from '../../../lib/observe/log.ts'
-import type { Metrics } from '../../../lib/observe/metrics.ts'
-import { createPoll } from '../../../lib/time/poll.ts'
+import { createPoll, type Poll } from '../../../lib/time/poll.ts'
 
 /** Each has a binding of the same name. */
 export const POLICIES = [
@@ -44,46 +42,24 @@ export async function missingPolicies(client: KubeClient, call: CallOptions): Pr
   return POLICIES.filter((name) => !policies.items.includes(name) || !bindings.items.includes(name))
 }
 
-export interface PolicyLook {
-  /** Called about twice a second. It reads from the API server every few minutes. */
-  readonly review: () => void
-  /** Undefined until the first successful read. */
-  readonly missing: () => readonly string[] | undefined
-}
-
 const EVERY_MS = 300_000
 const RETRY_MS = 30_000
 
 /** For `roomfence check` and the metric. A confirmation reads the policies again itself. */
-export function createPolicyLook({
-  client,
-  nowMs,
-  state,
-  signal,
-  log,
-  metrics,
-}: {
-  readonly client: KubeClient
-  readonly nowMs: () => number
-  readonly state: () => State
-  readonly signal: AbortSignal
-  readonly log: Log
-  readonly metrics: Pick<Metrics, 'admissionPoliciesMissing'>
-}): PolicyLook {
-  let missing: readonly string[] | undefined
-  const read = async (): Promise<void> => {
-    missing = await missingPolicies(client, { signal })
-    metrics.admissionPoliciesMissing.set(missing.length)
-  }
-  const onError = (error: unknown): number => {
-    if (isKubeError(error, 'forbidden')) log.warn({ error }, `cannot list the admission policies: ${refusalReason(error)}`)
-    return RETRY_MS
-  }
-  const poll = createPoll(read, { nowMs, everyMs: EVERY_MS, onError })
-  return {
-    missing: () => missing,
-    review: () => {
-      if (!signal.aborted && state().process.isApiReachable) poll.runIfDue()
-    },
+export class PolicyCheck {
+  /** Undefined until the first successful read. */
+  missing: readonly string[] | undefined
+  readonly poll: Poll
+
+  constructor({ client, nowMs, signal, log, metrics }: Env) {
+    const read = async (): Promise<void> => {
+      this.missing = await missingPolicies(client, { signal })
+      metrics.admissionPoliciesMissing.set(this.missing.length)
+    }
+    const onError = (error: unknown): number => {
+      if (isKubeError(error, 'forbidden')) log.warn({ error }, `cannot list the admission policies: ${refusalReason(error)}`)
+      return RETRY_MS
+    }
+    this.poll = createPoll(read, { nowMs, everyMs: EVERY_MS, onError })
   }
 }

@@ -5,10 +5,11 @@ import type { NodeId } from '../../../consensus/protocol/ids.ts'
 import { type Member, memberOf, type Membership } from '../../../consensus/protocol/membership.ts'
 import type { YesOrNo } from '../../../consensus/protocol/reasons.ts'
 import { hasPermit } from '../../../consensus/protocol/running.ts'
-import type { Input, State } from '../../../consensus/protocol/state.ts'
+import type { State } from '../../../consensus/protocol/state.ts'
+import type { Datastore } from '../../../domain/datastore/runtime/run-datastore.ts'
 import type { ReplicaReport } from '../../../domain/drbd/replicas/last-replicas.ts'
-import type { KubeClient } from '../../../lib/kubernetes/client.ts'
-import type { Log } from '../../../lib/observe/log.ts'
+import type { Storage } from '../../../domain/drbd/runtime/storage.ts'
+import type { Env } from '../../../domain/env.ts'
 
 export interface OperatorRequest {
   readonly kind: string
@@ -53,15 +54,9 @@ export interface RequestFacts {
   readonly reported: (node: NodeId) => readonly ReplicaReport[] | undefined
 }
 
-export interface ActOptions {
-  readonly client: KubeClient
-  readonly state: () => State
-  readonly feed: (input: Input) => void
+export interface RequestEnv extends Env, Pick<RequestFacts, 'reported'> {
   /** Called when an un-fence has been written on its Nodes, so that the coordinator begins at once. */
   readonly onUnfenceWritten: () => void
-  readonly isDryRun: boolean
-  readonly signal: AbortSignal
-  readonly log: Log
 }
 
 /** A request that takes an epoch. It may be made on any node, or by an object. */
@@ -69,7 +64,7 @@ export interface ClusterRequestType<Fields = Record<string, unknown>> extends De
   /** Pure. */
   judge(request: Fields, facts: RequestFacts): RequestReply
   /** Repeated until there is an outcome, or the deadline passes. It may resolve with the reason why the request waits. */
-  act(request: Fields, nodes: readonly NodeId[], options: ActOptions): void | Promise<string>
+  act(request: Fields, nodes: readonly NodeId[], env: RequestEnv): void | Promise<string>
   /** What was achieved, or undefined while the membership does not show it. */
   outcome(request: Fields, nodes: readonly NodeId[], facts: RequestFacts): string | undefined
   /** It vouches for one moment, so it ends with its epoch, or as soon as `judge` would reject it. */
@@ -78,21 +73,13 @@ export interface ClusterRequestType<Fields = Record<string, unknown>> extends De
   withdrawal?(nodes: readonly string[]): string
 }
 
-export interface DatastoreRequests {
-  readonly useDatastore: (by: string) => RequestReply
-  readonly releaseDatastore: (isOn: boolean, by: string) => RequestReply
-}
-
 /** The parts of this node's agent that requests may use. */
-export interface NodeParts {
-  readonly state: () => State
-  readonly useReplica: (resource: string, by: string) => RequestReply
-  /** The resources that wait for `use-replica`. */
-  readonly doubtedReplicas: () => readonly string[]
+export interface NodeParts extends Pick<Env, 'state'> {
+  readonly storage: Pick<Storage, 'useReplica' | 'awaitingApproval' | 'reported'>
   /** Undefined if this node has no instance of the datastore. */
-  readonly datastore: DatastoreRequests | undefined
-  /** @returns why the test did not begin */
-  readonly testWatchdog: () => string | undefined
+  readonly datastore: Datastore | undefined
+  /** `test` returns why the test did not begin. */
+  readonly watchdog: { test(): string | undefined }
 }
 
 /** A request that the node on which it is made executes at once. */

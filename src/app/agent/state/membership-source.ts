@@ -2,17 +2,16 @@
 import pRetry from 'p-retry'
 import * as z from 'zod/mini'
 import { type Incarnation, type NodeId, nodeId, room, type Room } from '../../../consensus/protocol/ids.ts'
-import { type Address, isMovable, memberOf, type Membership } from '../../../consensus/protocol/membership.ts'
+import { type Address, memberOf, type Membership } from '../../../consensus/protocol/membership.ts'
 import type { Setup } from '../../../consensus/protocol/messages.ts'
 import { firstNames } from '../../../consensus/protocol/reasons.ts'
-import type { Durable, Input, State } from '../../../consensus/protocol/state.ts'
+import type { Durable } from '../../../consensus/protocol/state.ts'
 import { parseMembership, timesSchema } from '../../../consensus/wire/membership-schema.ts'
+import type { Env } from '../../../domain/env.ts'
 import type { KubeClient } from '../../../lib/kubernetes/client.ts'
 import { isKubeError } from '../../../lib/kubernetes/errors.ts'
-import { AGENT_ANNOTATION, nodeView, type NodeView, readNode } from '../../../lib/kubernetes/node.ts'
+import { AGENT_ANNOTATION, type NodeView, readNode } from '../../../lib/kubernetes/node.ts'
 import { paths } from '../../../lib/kubernetes/resources.ts'
-import type { Log } from '../../../lib/observe/log.ts'
-import { createPoll } from '../../../lib/time/poll.ts'
 
 // The roll call of `roomfence init`, which checks that all agents hear each other (docs/protocol/membership.md, "Genesis").
 
@@ -118,9 +117,9 @@ export interface AgentIdentity {
 }
 
 /** The value of the room label of this Node. Rejects with `KubeError`, or an Error that names the label. */
-export async function readRoom(client: KubeClient, node: NodeId, roomLabel: string, timeoutMs?: number): Promise<Room> {
-  const view = nodeView(await client.get(paths.node(node), timeoutMs === undefined ? {} : { timeoutMs }))
-  const value = view.labels[roomLabel]
+export async function readRoom({ client, configuration: { node, cluster } }: Pick<Env, 'configuration' | 'client'>): Promise<Room> {
+  const { roomLabel } = cluster
+  const value = (await readNode(client, node)).labels[roomLabel]
   if (value === undefined || value === '')
     throw new Error(`node ${node} has no label ${roomLabel}: label it with its room, kubectl label node ${node} ${roomLabel}=ROOM`)
   return room(value)
@@ -189,54 +188,22 @@ export function parseIdentity(value: string | undefined): AgentIdentity | string
   }
 }
 
-// Determines this node's room: from the membership, or from its label before genesis and during maintenance.
-
 const FIRST_RETRY_MS = 250
 const MAX_RETRY_MS = 5_000
 const LOG_EVERY_TRIES = 10
-const LOOK_EVERY_MS = 5_000
 
-export interface Labelled {
-  readonly client: KubeClient
-  readonly node: NodeId
-  readonly roomLabel: string
-  readonly log: Log
-}
-
-/** Retries indefinitely, because an agent cannot work without its room. */
-export async function learnOwnRoom(durable: Durable | undefined, { client, node, roomLabel, log }: Labelled): Promise<Room> {
-  const known = durable?.membership && memberOf(durable.membership, node)
+/** From the membership, or before genesis from the label. Retries indefinitely, because an agent cannot work without its room. */
+export async function learnOwnRoom(durable: Durable | undefined, env: Pick<Env, 'configuration' | 'client' | 'log'>): Promise<Room> {
+  const known = durable?.membership && memberOf(durable.membership, nodeId(env.configuration.node))
   if (known) return known.room
-  return pRetry(() => readRoom(client, node, roomLabel), {
+  return pRetry(() => readRoom(env), {
     retries: Infinity,
     factor: 1.5,
     minTimeout: FIRST_RETRY_MS,
     maxTimeout: MAX_RETRY_MS,
     shouldRetry: () => true,
     onFailedAttempt: ({ attemptNumber, error }) => {
-      if (attemptNumber % LOG_EVERY_TRIES === 1) log.warn(`waiting to learn this node's room: ${error.message}`)
+      if (attemptNumber % LOG_EVERY_TRIES === 1) env.log.warn(`waiting to learn this node's room: ${error.message}`)
     },
   })
-}
-
-/**
- * During maintenance the room follows the label. The node may have been off when that began, so the label is polled. @returns a function to
- * call about twice a second
- */
-export function createFollowLabel(
-  { client, node, roomLabel, log }: Labelled,
-  { state, feed, nowMs }: { readonly state: () => State; readonly feed: (input: Input) => void; readonly nowMs: () => number },
-): () => void {
-  const look = async (): Promise<void> => {
-    const labelled = await readRoom(client, node, roomLabel)
-    if (labelled === state().self.room) return
-    log.warn({ room: labelled }, `this node is in maintenance, and its room label has changed: it is in ${labelled} now`)
-    feed({ kind: 'room', room: labelled })
-  }
-  const poll = createPoll(look, { nowMs, everyMs: LOOK_EVERY_MS, onError: (error) => log.debug({ error }, 'cannot read the room label') })
-  return () => {
-    const { durable, process } = state()
-    const member = durable.membership && memberOf(durable.membership, node)
-    if (member && isMovable(member) && process.isApiReachable) poll.runIfDue()
-  }
 }

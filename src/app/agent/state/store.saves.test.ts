@@ -2,7 +2,7 @@ import { setImmediate as settled } from 'node:timers/promises'
 import { expect, test, vi } from 'vitest'
 import { agent } from '../../../../test/support/protocol-states.ts'
 import { createMetrics } from '../../../lib/observe/metrics.ts'
-import { createSaves } from './store.ts'
+import { Saves } from './store.ts'
 
 test('an idle agent finds a full disk, its repair and a hanging disk within a minute each', async () => {
   const { state } = agent('a1')
@@ -13,7 +13,7 @@ test('an idle agent finds a full disk, its repair and a hanging disk within a mi
     .mockResolvedValueOnce()
     .mockReturnValue(new Promise(() => {}))
   let nowMs = 0
-  const saves = createSaves({ write, nowMs: () => nowMs, log: { error: () => {} }, metrics })
+  const saves = new Saves({ nowMs: () => nowMs, log: { error: () => {} } as never, metrics }, write)
   const probeAt = async (atMs: number) => {
     nowMs = atMs
     saves.probe(state)

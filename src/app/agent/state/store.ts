@@ -16,10 +16,10 @@ import {
   parseKeptReplicas,
   replicasAsJson,
 } from '../../../domain/drbd/replicas/stored-replicas.ts'
+import type { Env } from '../../../domain/env.ts'
 import { type DurableStore, openDurableStore } from '../../../lib/disk/durable-store.ts'
 import { DurableError, type Fields, fieldsOf, textField, wholeField } from '../../../lib/disk/state-file.ts'
-import type { Log } from '../../../lib/observe/log.ts'
-import type { Metrics } from '../../../lib/observe/metrics.ts'
+import { messageOf } from '../../../lib/problem.ts'
 import { PROCESS_ZERO_MS, realClock, sleep } from '../../../lib/time/clock.ts'
 
 // Parses and validates the saved state: the agent's incarnation and the protocol's durable part.
@@ -170,54 +170,53 @@ export async function openState(stateDirectory: string, boot: Boot, onWanted?: (
   }
 }
 
-// Saves the protocol's state, and measures the disk. The state changes only with an epoch, so a full disk would otherwise be found during a failover.
-
-interface Options {
-  readonly write: (durable: Durable) => Promise<void>
-  readonly nowMs: () => number
-  readonly log: Pick<Log, 'error'>
-  readonly metrics: Pick<Metrics, 'persistSeconds' | 'persistFailures'>
-}
-
-export interface Saves {
-  readonly save: (durable: Durable) => Promise<void>
-  /** Called often. Once a minute it saves the unchanged state. No message waits for that save, so its failure stops nothing. */
-  readonly probe: (state: State) => void
-  /** How the last save ended. A pending save counts once it has taken longer. */
-  readonly last: () => { readonly tookMs: number; readonly failure: string | undefined }
-}
+type SavesEnv = Pick<Env, 'nowMs' | 'log' | 'metrics'>
 
 const PROBE_EVERY_MS = 60_000
 
-export function createSaves({ write, nowMs, log, metrics }: Options): Saves {
-  let startedAtMs = nowMs()
-  let pending = 0
-  let tookMs = 0
-  let failure: string | undefined
-  const save = async (durable: Durable): Promise<void> => {
+/** Saves the protocol's state, and measures the disk. The state changes only with an epoch, so a full disk would otherwise be found during a failover. */
+export class Saves {
+  readonly #env: SavesEnv
+  readonly #write: (durable: Durable) => Promise<void>
+  #startedAtMs: number
+  #pending = 0
+  #tookMs = 0
+  #failure: string | undefined
+
+  constructor(env: SavesEnv, write: (durable: Durable) => Promise<void>) {
+    this.#env = env
+    this.#write = write
+    this.#startedAtMs = env.nowMs()
+  }
+
+  async save(durable: Durable): Promise<void> {
+    const { nowMs, log, metrics } = this.#env
     const atMs = nowMs()
-    if (pending++ === 0) startedAtMs = atMs
+    if (this.#pending++ === 0) this.#startedAtMs = atMs
     try {
-      await write(durable)
-      failure = undefined
+      await this.#write(durable)
+      this.#failure = undefined
     } catch (error) {
-      failure = error instanceof Error ? error.message : String(error)
+      this.#failure = messageOf(error)
       metrics.persistFailures.inc()
       log.error({ error }, 'could not save the state, so this node cannot take part in the next epoch; is the disk full or read-only?')
       throw error
     } finally {
-      pending -= 1
-      tookMs = nowMs() - atMs
-      metrics.persistSeconds.observe(tookMs / 1_000)
+      this.#pending -= 1
+      this.#tookMs = nowMs() - atMs
+      metrics.persistSeconds.observe(this.#tookMs / 1_000)
     }
   }
-  return {
-    save,
-    probe(state) {
-      const isDue = pending === 0 && nowMs() - startedAtMs >= PROBE_EVERY_MS
-      if (isDue && state.durable.membership && isReliable(state)) save(state.durable).catch(() => {})
-    },
-    last: () => ({ tookMs: Math.max(tookMs, pending > 0 ? nowMs() - startedAtMs : 0), failure }),
+
+  /** Call it often. Once a minute it saves the unchanged state. No message waits for that save, so its failure stops nothing. */
+  probe(state: State): void {
+    const isDue = this.#pending === 0 && this.#env.nowMs() - this.#startedAtMs >= PROBE_EVERY_MS
+    if (isDue && state.durable.membership && isReliable(state)) this.save(state.durable).catch(() => {})
+  }
+
+  /** How the last save ended. A pending save counts once it has taken longer. */
+  last(): { readonly tookMs: number; readonly failure: string | undefined } {
+    return { tookMs: Math.max(this.#tookMs, this.#pending > 0 ? this.#env.nowMs() - this.#startedAtMs : 0), failure: this.#failure }
   }
 }
 

@@ -26,7 +26,7 @@ export function startInertAgent(world: World, node: SimNode): void {
   if (reachesApi(world, node)) node.exitedInBoot = undefined
 }
 
-/** As src/app/agent/peers/silent-peers.ts. A running agent also withdraws its predecessor's exit. */
+/** As src/app/agent/peers/node-lookups.ts. A running agent also withdraws its predecessor's exit. */
 export function readAbsentPeers(world: World, node: SimNode): void {
   const { state } = node
   if (!state || !reachesApi(world, node)) return

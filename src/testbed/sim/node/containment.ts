@@ -1,6 +1,7 @@
 /** The guard of a simulated agent. */
-import type { AgentGuard, GuardPeers } from '../../../app/agent/agent.ts'
+import type { AgentGuard } from '../../../app/agent/agent.ts'
 import { CHECK_INTERVAL_MS, Containing, type ContainmentEvents, type PodContainment } from '../../../app/agent/guard/containing.ts'
+import type { GuardPeers } from '../../../app/agent/guard/guard.ts'
 import type { ContainmentLevel } from '../../../consensus/protocol/process.ts'
 import type { ContainmentResult } from '../../../domain/containment/verification.ts'
 import type { Env } from '../../../domain/env.ts'
@@ -27,7 +28,7 @@ export function simulatedGuard(process: AgentProcess, env: Env, { distrustReplic
     review: () => {
       if (!isAlive() || node.stoppedUntilMs > world.timeline.nowMs) return
       containing.review()
-      containing.pods.verifyIfDue()
+      containing.containment.verifyIfDue()
     },
     reboot: (reason) => {
       world.note(`${node.name} reboots: ${reason}`)

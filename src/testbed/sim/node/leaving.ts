@@ -76,6 +76,7 @@ function terminate(world: World, node: SimNode, { isWithHost, graceMs }: Termina
     else if (isAlive() && node.guard === 'none') pauseNode(world, node, 'leaving')
     return mayClose
   }
+  const shutdown = { restartGuests: () => Promise.resolve(), untilVolumesReleased: () => Promise.resolve(true) }
   const context: ExitContext = {
     state: () => state,
     feed: (input) => {
@@ -90,9 +91,11 @@ function terminate(world: World, node: SimNode, { isWithHost, graceMs }: Termina
     nowMs,
     sleep,
     guard: {
-      openVolumes: () => dirtyMountsOn(world.array, node),
-      restartGuests: () => Promise.resolve(),
-      untilVolumesReleased: () => Promise.resolve(true),
+      pods: {
+        get openVolumes() {
+          return dirtyMountsOn(world.array, node)
+        },
+      },
       leave: leaveWatchdog,
     },
     storage: storage.runtime,
@@ -102,7 +105,7 @@ function terminate(world: World, node: SimNode, { isWithHost, graceMs }: Termina
   }
   whenAwake(world, node, () => {
     world.timeline.awaitPromises()
-    void exitInOrder(context, isWithHost).then((isLeft) => (isAlive() ? end(isLeft) : undefined))
+    void exitInOrder(context, isWithHost ? shutdown : undefined).then((isLeft) => (isAlive() ? end(isLeft) : undefined))
   })
   world.timeline.in(graceMs, () => (isAlive() ? end(false) : undefined))
 }

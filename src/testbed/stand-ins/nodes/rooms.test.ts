@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { afterEach, expect, test, vi } from 'vitest'
 import { createOwnPod, OWN_POD_UID } from '../../../../test/support/own-pod.ts'
 import { quietView, readingOf } from '../../../../test/support/survivor-views.ts'
-import { createContainment } from '../../../domain/containment/containment.ts'
+import { Containment } from '../../../domain/containment/containment.ts'
 import { openWatchdog } from '../../../domain/containment/watchdog.ts'
 import { LocalDrbd, type Drbd } from '../../../domain/drbd/drbdsetup.ts'
 import { judgeFreezeMode } from '../../../domain/drbd/freeze-mode.ts'
@@ -190,7 +190,7 @@ test('the agent’s plans take over an isolated room and bring it back without l
   let memory: ReplicaMemory = remember(new Map(), readingOf(resource, nowMs()))
 
   createOwnPod(b.paths.kubelet)
-  const containment = createContainment(
+  const containment = new Containment(
     { form: 'processGroup', kubeletDirectory: b.paths.kubelet, cgroupRoot: '/sys/fs/cgroup', podUid: OWN_POD_UID, localDrivers: [] },
     { killWithinMs: 10_000, lookEveryMs: 1000, nowMs, drbd: drbdB, onBreach: () => undefined },
   )

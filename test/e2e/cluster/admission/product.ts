@@ -1,5 +1,5 @@
 /** What the agent writes, by its own code, with the token of the agent on a1. */
-import { createWritten } from '../../../../src/app/agent/requests/cluster-requests.ts'
+import { ClusterRequests } from '../../../../src/app/agent/requests/cluster-requests.ts'
 import { missingPolicies } from '../../../../src/app/agent/requests/policies.ts'
 import { publishIdentity } from '../../../../src/app/agent/state/membership-source.ts'
 import { clusterId, epoch, incarnation, nodeId, room } from '../../../../src/consensus/protocol/ids.ts'
@@ -106,7 +106,7 @@ export async function confirmedDeaths(setting: Setting): Promise<readonly string
   const confirmed: string[] = []
   const over = new AbortController()
   const client = clientOfAgent(setting)
-  const written = createWritten({
+  const written = new ClusterRequests({
     client,
     nowMs: () => performance.now() + 60_000,
     isoTime: () => clock.isoTime(),
@@ -114,7 +114,7 @@ export async function confirmedDeaths(setting: Setting): Promise<readonly string
     feed: (input) => void (input.kind === 'confirm-dead' && confirmed.push(`${input.nodes.join()} by ${input.by}`)),
     reported: () => undefined,
     onUnfenceWritten: () => {},
-    isDryRun: false,
+    configuration: { isDryRun: false },
     signal: over.signal,
     log: createLog('fatal', 'test'),
   })

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { evictedAfterMs } from './guard.ts'
+import { evictedAfterMs } from './own-pods.ts'
 
 const unreachable = { key: 'node.kubernetes.io/unreachable', operator: 'Exists', effect: 'NoExecute' }
 

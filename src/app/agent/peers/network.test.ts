@@ -1,8 +1,9 @@
 import { afterEach, expect, test, vi } from 'vitest'
+import { testEnv } from '../../../../test/support/env.ts'
 import { incarnation, nodeId } from '../../../consensus/protocol/ids.ts'
 import { keyOf } from '../../../consensus/wire/packet.ts'
 import { createTransport, type Transport } from '../../../consensus/wire/transport.ts'
-import { createPeerProbes, type PeerProbes } from './network.ts'
+import { Network, PeerProbes } from './network.ts'
 
 const running: Transport[] = []
 afterEach(async () => {
@@ -19,7 +20,7 @@ async function start(name: string, probes?: PeerProbes): Promise<Transport> {
     paths: ['node', 'storage'].map((path) => ({ name: path, listenHost: '127.0.0.1', listenPort: 0 })),
     keys: { current: () => key, accepted: () => [key] },
     clock: () => performance.now(),
-    ...(probes && { onEcho: probes.onEcho }),
+    ...(probes && { onEcho: (echo) => probes.onEcho(echo) }),
   })
   running.push(transport)
   return transport
@@ -31,11 +32,11 @@ test('large packets come back on each path, and tell how fast the other clock ru
     ['b1 node', Infinity],
     ['b1 storage', Infinity],
   ])
-  const probes = createPeerProbes({ nowMs: () => nowMs, heardOnMs })
+  const probes = new PeerProbes(heardOnMs)
   const [a, b] = [await start('a1', probes), await start('b1')]
   a.setPeers([{ node: b1, addresses: b.addresses() }])
   b.setPeers([{ node: a1, addresses: a.addresses() }])
-  const review = (): void => probes.review([{ node: b1, addresses: b.addresses() }], (to) => a.probe(to))
+  const review = (): void => probes.takeDue([{ node: b1, addresses: b.addresses() }], nowMs).forEach((to) => a.probe(to))
   // The first ones only teach each other's nonces.
   review()
   expect([...probes.unansweredSinceMs]).toEqual([
@@ -54,7 +55,7 @@ test('large packets come back on each path, and tell how fast the other clock ru
 })
 
 test('the rate of a clock is taken over a while, and begins anew with the peer', () => {
-  const probes = createPeerProbes({ nowMs: () => 0, heardOnMs: new Map() })
+  const probes = new PeerProbes(new Map())
   const echo = (atMs: number, theirMs: number, life = 'x') =>
     probes.onEcho({ from: b1, life, path: 'node', askedAtMs: atMs, theirMs, atMs })
   echo(0, 0)
@@ -64,4 +65,20 @@ test('the rate of a clock is taken over a while, and begins anew with the peer',
   expect(probes.clockRates.get('b1')?.share).toBeCloseTo(0.1)
   echo(60_000, 5, 'y')
   expect(probes.clockRates.get('b1')?.share).toBeCloseTo(0.1)
+})
+
+test('the protocol is told only of packets that were dropped since the last review', async () => {
+  const configuration = { paths: [{ name: 'node', listenHost: '127.0.0.1', listenPort: 0 }], stateDirectory: '/nonexistent' }
+  const network = await Network.open(testEnv({ configuration }), incarnation('a1-1'), {
+    current: () => key,
+    accepted: () => [key],
+  } as never)
+  running.push(network.transport)
+  const feed = vi.fn()
+  const calls = [0, 3, 3, 4].map((count) => {
+    vi.spyOn(network.transport, 'dropped').mockReturnValue(count)
+    network.review(feed)
+    return feed.mock.calls.length
+  })
+  expect(calls).toEqual([0, 1, 1, 2])
 })

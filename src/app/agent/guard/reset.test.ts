@@ -14,7 +14,7 @@ test('a reset becomes one Event on its Node, once an API server answers, however
   await server.faults.refuse()
   const options = {
     client,
-    node: 'b1',
+    configuration: { node: 'b1' },
     isoTime: () => '2026-01-01T00:01:00.000Z',
     sleep: () => server.faults.accept(),
     signal: new AbortController().signal,
