@@ -1,9 +1,10 @@
 import { expect, test } from 'vitest'
 import { healthy, volume } from '../../../test/support/known.ts'
 import { at, inventoryOf, lostFence } from '../../../test/support/lost-vms.ts'
-import { fencing, first } from '../../../test/support/protocol-states.ts'
+import { fencing, first, unfencing } from '../../../test/support/protocol-states.ts'
 import { watched, type WatchedOptions } from '../../../test/support/watched.ts'
-import { nextEpoch } from '../../consensus/protocol/membership.ts'
+import { nodeId } from '../../consensus/protocol/ids.ts'
+import { nextEpoch, withStanding } from '../../consensus/protocol/membership.ts'
 import type { Fence } from '../../domain/failover/fence/fence.ts'
 import { lossesOf } from '../../domain/failover/outcome/losses.ts'
 import { vmOutcomes } from '../../domain/failover/outcome/vm-outcome.ts'
@@ -92,6 +93,29 @@ test('a node without votes calls no operator if the others have fenced it', () =
   const losses = lossesAfter({ ...fence, spec: { ...fence.spec, nodes: ['a1', 'a2'] } })
   expect(overviewOf({ hasPermit: false, shell: { conditions } }).answer).toBe('act')
   expect(overviewOf({ hasPermit: false, shell: { conditions, losses } }).answer).toBe('wait')
+})
+
+test('a room that returns is back and not paused, although a VM there is paused until its permit', () => {
+  const returning = { membership: unfencing(fenced.membership, 'b1', 'b2'), stating: { isAcked: false } }
+  const { text, vms } = overviewOf(returning)
+  expect([text, vms['db']]).toEqual([expect.stringContaining('b is back, and resyncing.'), 'paused'])
+  const alone = overviewOf({ hasPermit: false, stating: { isAcked: false, isInQuarantine: true } })
+  expect(alone.text, 'without a majority').toContain('b is paused')
+})
+
+test('a node in quarantine is back, by its own word and by that of the others', () => {
+  const back = unfencing(fencing(first, 'a1'), 'a1')
+  const membership = { ...back, members: withStanding(back, [nodeId('a1')], 'voting') }
+  expect(overviewOf({ membership }).text).toMatch(/^a1 is back/)
+  expect(overviewOf({ stating: { isInQuarantine: true } }).text).toMatch(/^a2 is back/)
+})
+
+test('a VM without a VirtualMachine is to be created again', () => {
+  const losses = lossesAfter(lostFence([{ state: 'failed' }]))
+  const vms = losses.vms.map((vm) => ({ ...vm, reason: { code: 'NoVirtualMachine', message: '' } }))
+  expect(overviewOf({ ...fenced, shell: { losses: { ...losses, vms } } }).steps[0]?.next).toMatch(
+    /^it has no VirtualMachine, so create it again/,
+  )
 })
 
 test('a stall lasts from the first to the last time that the VM is seen frozen', () => {

@@ -1,8 +1,9 @@
 /** The site as one agent sees it now: rooms, links, nodes and VMs. It needs no fence and no API server. Pure. */
 import { contactOf, isHeard, lastLifeMs } from '../../consensus/protocol/contact.ts'
 import type { NodeId } from '../../consensus/protocol/ids.ts'
-import type { Member } from '../../consensus/protocol/membership.ts'
-import { hasPermit } from '../../consensus/protocol/running.ts'
+import { type Member, memberOf } from '../../consensus/protocol/membership.ts'
+import { hasPermit, isAcked } from '../../consensus/protocol/running.ts'
+import { isInQuarantine } from '../../consensus/protocol/state.ts'
 import { fenceWithinMs } from '../../consensus/protocol/timings.ts'
 import type { Stall } from '../../domain/failover/fence/fence.ts'
 import { fullName } from '../../domain/failover/fence/names.ts'
@@ -13,7 +14,7 @@ import type { VirtualMachineInstanceView } from '../../lib/kubernetes/kubevirt.t
 import { witnessState } from '../room-loss/assess.ts'
 import type { AgentFacts } from './agent-facts.ts'
 
-/** `paused`: it has no permit, so its workloads are stopped. `resyncing`: it runs, and has no vote until its replicas are in sync. */
+/** `paused`: it has no permit, so its workloads are stopped. `resyncing`: it is back, and in quarantine or without a vote. */
 export type NodeState = 'running' | 'resyncing' | 'paused' | 'silent' | 'maintenance' | 'fenced'
 
 export interface SiteNode {
@@ -84,6 +85,14 @@ function siteNode({ state, nowMs }: SiteFacts, { node, room, standing, isInMaint
 
 const siteNodes = (facts: SiteFacts): readonly SiteNode[] =>
   (facts.state.durable.membership?.members ?? []).map((member) => siteNode(facts, member))
+
+/** A returning node has no permit at first, which is no fault. Its VMs are still judged by its permit. */
+function withReturn({ state, nowMs }: SiteFacts, one: SiteNode): SiteNode {
+  const member = state.durable.membership && memberOf(state.durable.membership, one.node as NodeId)
+  if (!member || (one.state !== 'paused' && one.state !== 'running') || !isAcked(state, nowMs)) return one
+  const isWaiting = member.node === state.self.node ? isInQuarantine(state) : contactOf(state, member.node).statement?.isInQuarantine
+  return isWaiting === true || (member.standing === 'observing' && member.lastFence > 0) ? { ...one, state: 'resyncing' } : one
+}
 
 function siteRoom(room: string, nodes: readonly SiteNode[]): SiteRoom {
   // A node that was taken out of service does not make a silent room look alive.
@@ -204,8 +213,9 @@ export function siteOf(known: AgentFacts): Site {
   const vms = siteVms(known, nodes)
   const counts = { down: 0, unknown: 0, frozen: 0, paused: 0, starting: 0, running: 0, off: 0 }
   for (const vm of vms ?? []) counts[vm.state] += 1
+  const shown = nodes.map((one) => withReturn(known, one))
   return {
-    rooms: [...Map.groupBy(nodes, ({ room }) => room)]
+    rooms: [...Map.groupBy(shown, ({ room }) => room)]
       .map(([room, ofRoom]) => siteRoom(room, ofRoom))
       .sort((a, b) => (a.room < b.room ? -1 : 1)),
     links: siteLinks(known),
