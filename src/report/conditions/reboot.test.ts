@@ -1,9 +1,11 @@
 import { expect, test } from 'vitest'
+import { counted } from '../../../test/support/known.ts'
 import { ackedBy, agent, fencing, first, heartbeat, unfencing } from '../../../test/support/protocol-states.ts'
 import { storageEntry } from '../../../test/support/storage-entry.ts'
 import { nodeId } from '../../consensus/protocol/ids.ts'
 import { type Membership, withMaintenance, withStanding } from '../../consensus/protocol/membership.ts'
 import type { StorageEntry } from '../../consensus/wire/storage-report.ts'
+import { problem } from '../room-loss/problems.ts'
 import { type RebootFacts, rebootAnswer } from './reboot.ts'
 
 interface Situation {
@@ -96,4 +98,9 @@ test('the resync of an unrelated volume does not block a reboot', () => {
 test('refuses the reboot of a datastore node while the standby may lack writes', () => {
   const facts = { datastore: { isInSync: false } as NonNullable<RebootFacts['datastore']>, instanceNodes: ['a1', 'b1'] }
   expect([obstacles({ facts }), obstacles({ facts }, 'b2')]).toEqual([[expect.stringMatching(/^datastore: /)], []])
+})
+
+test('a control plane that would not survive a room prevents no reboot', () => {
+  const lost = [problem('ControlPlaneLost', ['b1'], 'etcd', 2, 3, [])]
+  expect(obstacles({ facts: { count: counted({ problems: { a: lost, b: lost } }) } })).toEqual([])
 })

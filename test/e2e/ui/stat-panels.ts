@@ -1,4 +1,4 @@
-/** What Grafana would show in the dashboard's stat panels, by the transformations and colours of its own library, `@grafana/data`. */
+/** What Grafana would show in the dashboard's stat panels and tables, by the transformations and colours of its own library, `@grafana/data`. */
 import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
@@ -6,7 +6,7 @@ import { join } from 'node:path'
 interface Panel {
   readonly title: string
   readonly type: string
-  readonly targets: readonly { readonly expr: string }[]
+  readonly targets: readonly { readonly expr: string; readonly refId: string }[]
   readonly transformations: readonly { readonly id: string; readonly options: object }[]
   readonly fieldConfig: { readonly defaults: object }
   readonly options: { readonly reduceOptions: object }
@@ -36,26 +36,54 @@ function loadLibrary(folder: string) {
 /** Loading blocks this process for seconds, so it must not wait until a demo runs in it. */
 const { library, rxjs } = loadLibrary(GRAFANA_DATA)
 
+interface Frame {
+  readonly fields: readonly { readonly values: readonly unknown[] }[]
+  readonly length: number
+}
+
+async function framesOf({ targets, transformations, fieldConfig }: Panel, query: Query, clusters: string): Promise<readonly Frame[]> {
+  const results = await Promise.all(
+    targets.map(async ({ expr }) => query(expr.replaceAll('$cluster', clusters).replaceAll(/"\$\w+"/g, '".*"'))),
+  )
+  // The table format of the Prometheus data source: one text field for each label, and the value.
+  const tables = results.map((samples, index) => {
+    const labels = Object.keys(samples[0]?.metric ?? {}).map((name) => ({
+      name,
+      type: 'string',
+      values: samples.map(({ metric }) => metric[name]),
+    }))
+    const name = targets.length === 1 ? 'Value' : `Value #${targets[index]?.refId}`
+    const config = { color: { mode: 'thresholds' }, ...fieldConfig.defaults }
+    return library.toDataFrame({
+      fields: [...labels, { name, type: 'number', config, values: samples.map(({ value }) => Number(value[1])) }],
+    })
+  })
+  let frames = rxjs.of(tables)
+  for (const step of transformations) {
+    const transformer = library.standardTransformers[`${step.id === 'organize' ? 'organizeFields' : step.id}Transformer`]
+    frames = frames.pipe(transformer.operator(step.options, { interpolate: String }))
+  }
+  return rxjs.lastValueFrom(frames)
+}
+
+/** The rows of a table of all clusters, by the headers of its columns. */
+export async function tableRows(query: Query, title: string): Promise<readonly Readonly<Record<string, unknown>>[]> {
+  const panel = panels.find((one) => one.title === title)
+  const [frame] = panel ? await framesOf(panel, query, '.*') : []
+  return Array.from({ length: frame?.length ?? 0 }, (_, row) =>
+    Object.fromEntries(frame?.fields.map((field) => [library.getFieldDisplayName(field, frame), field.values[row]]) ?? []),
+  )
+}
+
 /** By panel title, each value as `name: text (colour)`. */
 export async function statPanels(query: Query, clusters = 'demo'): Promise<Readonly<Record<string, readonly string[]>>> {
   const theme = library.createTheme()
   const colours = new Map(
     ['green', 'red', 'orange', 'yellow', 'blue', 'gray'].map((name) => [theme.visualization.getColorByName(name), name]),
   )
-  const valuesOf = async ({ targets, transformations, fieldConfig, options }: Panel): Promise<readonly string[]> => {
-    const samples = await query(targets[0]?.expr.replaceAll('$cluster', clusters).replaceAll(/"\$\w+"/g, '".*"') ?? '')
-    // The table format of the Prometheus data source: one text field for each label, and the value.
-    const labels = Object.keys(samples[0]?.metric ?? {}).map((name) => ({
-      name,
-      type: 'string',
-      values: samples.map(({ metric }) => metric[name]),
-    }))
-    const config = { color: { mode: 'thresholds' }, ...fieldConfig.defaults }
-    const value = { name: 'Value', type: 'number', config, values: samples.map((sample) => Number(sample.value[1])) }
-    let frames = rxjs.of([library.toDataFrame({ fields: [...labels, value] })])
-    for (const step of transformations)
-      frames = frames.pipe(library.standardTransformers[`${step.id}Transformer`].operator(step.options, { interpolate: String }))
-    const data = await rxjs.lastValueFrom(frames)
+  const valuesOf = async (panel: Panel): Promise<readonly string[]> => {
+    const { fieldConfig, options } = panel
+    const data = await framesOf(panel, query, clusters)
     const shown = library.getFieldDisplayValues({
       data,
       fieldConfig,

@@ -32,7 +32,7 @@ import { DEMO_NAMESPACE } from '../../../src/testbed/stand-ins/cluster/fixtures.
 import { type Browser, openBrowser, type Page } from '../../support/browser.ts'
 import { withoutAgent } from '../../support/metrics-page.ts'
 import { scrape, type Scraping } from './scrape.ts'
-import { statPanels } from './stat-panels.ts'
+import { statPanels, tableRows } from './stat-panels.ts'
 import { linkOf } from './watch-page.ts'
 
 const { program, compileCache } = inject('bundle')
@@ -297,6 +297,19 @@ test('the dashboard keeps two clusters apart', async () => {
   expect([...(panels['Rooms'] ?? []), ...(panels['VMs not running'] ?? [])].sort()).toEqual(
     [...ofDemo, ...ofDemo.map((value) => value.replace('demo', 'twin'))].sort(),
   )
+})
+
+test("the dashboard's tables name the VM that is down, and its fence", async () => {
+  const rowsOf = async (title: string) => (await tableRows(scraping.instant, title)).filter((row) => row['Cluster'] === 'demo')
+  const down = await rowsOf('VMs that have not returned')
+  expect(down).toMatchObject([{ VM: `${DEMO_NAMESPACE}/${PINNED}`, State: 'down', Reason: 'Unschedulable' }])
+  const fences = await rowsOf('Fences')
+  expect(fences.filter((row) => row['VMs down'] === 1)).toMatchObject([{ Fence: down[0]?.['Fence'], 'Room or nodes': B, Cause: 'loss' }])
+  expect(fences.filter((row) => row['Fence'] === 'fence-1')).toMatchObject([{ 'VMs down': 0, 'Un-fenced': expect.any(Number) }])
+})
+
+test('explain exits with 1 for a Fence that does not exist', async () => {
+  expect((await runCommand(demo, 'a2', ['explain', 'fence-999'])).exitCode).toBe(1)
 })
 
 test('the report of the newest incident is one file that loads nothing, and its policy allows its style', async () => {
