@@ -79,8 +79,8 @@ function siteNode({ state, nowMs }: SiteFacts, { node, room, standing, isInMaint
     const sinceMs = Math.max(lastLifeMs(contact), silentMs === Infinity ? state.process.awakeSinceMs : -Infinity)
     return { node, room, state: 'silent', silentSeconds: Math.round((nowMs - sinceMs) / 1_000) }
   }
-  const { isAcked = true, isDryRun = false, isRestarting = false } = contact.statement ?? {}
-  return { node, room, state: isAcked || isDryRun || isRestarting ? running : 'paused' }
+  const { isAcked: hasAcks = true, isDryRun = false, isRestarting = false } = contact.statement ?? {}
+  return { node, room, state: hasAcks || isDryRun || isRestarting ? running : 'paused' }
 }
 
 const siteNodes = (facts: SiteFacts): readonly SiteNode[] =>
