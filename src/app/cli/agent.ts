@@ -8,6 +8,7 @@ import type { Configuration } from '../../domain/config/schema.ts'
 import { ownPodUid } from '../../domain/containment/pod-visibility.ts'
 import { replaceContent } from '../../lib/disk/files.ts'
 import { kubeconfigCredentials } from '../../lib/kubernetes/credentials.ts'
+import { messageOf } from '../../lib/problem.ts'
 import { runAgent } from '../agent/run.ts'
 import { NotNeeded } from '../agent/state/store.ts'
 import { keepHostAgent } from '../boot-guard/host-agent.ts'
@@ -58,7 +59,7 @@ async function runHostAgent(configuration: Configuration): ReturnType<typeof run
 /** For as long as this agent runs. A failure, such as a full disk, must not stop the agent. */
 async function keepHostAgentReady(configuration: Configuration): Promise<void> {
   await keepHostAgent(configuration, process.argv[1] ?? '').catch((error: unknown) => {
-    process.stderr.write(`roomfence: no host agent after the next boot: ${error instanceof Error ? error.message : String(error)}\n`)
+    process.stderr.write(`roomfence: no host agent after the next boot: ${messageOf(error)}\n`)
   })
   setTimeout(() => void keepHostAgentReady(configuration), KEEP_EVERY_MS).unref()
 }

@@ -6,7 +6,7 @@ import { kubeconfigCredentials } from '../../lib/kubernetes/credentials.ts'
 import { isKubeError } from '../../lib/kubernetes/errors.ts'
 import type { Cluster } from '../../report/preflight/cluster.ts'
 import { readForPreflight } from '../../report/preflight/read-cluster.ts'
-import { defaultKubeconfig } from './options.ts'
+import { defaultKubeconfig, names } from './options.ts'
 
 export interface PreflightArguments {
   readonly kubeconfig?: string
@@ -18,15 +18,13 @@ export interface PreflightArguments {
   readonly apiServerRooms?: string
 }
 
-const listOf = (text = ''): readonly string[] => text.split(/[\s,]+/).filter((word) => word !== '')
-
 export async function readClusterFor(options: PreflightArguments): Promise<Cluster> {
   const { kubeconfig = defaultKubeconfig(), context, roomLabel, linstor: url, linstorSecret: file, etcdRooms, apiServerRooms } = options
   const linstor =
     url === undefined ? undefined : linstorAt({ url, secret: file === undefined ? undefined : readSmallFile(file).toString() })
   const client = createKubeClient({ credentials: kubeconfigCredentials(kubeconfig, context) })
   try {
-    const stated = { etcd: listOf(etcdRooms), apiServers: listOf(apiServerRooms) }
+    const stated = { etcd: names(etcdRooms ?? ''), apiServers: names(apiServerRooms ?? '') }
     return await readForPreflight(client, { roomLabel, stated, hasTakeover: etcdRooms === 'takeover' }, linstor?.ask)
   } catch (cause) {
     if (!isKubeError(cause)) throw cause

@@ -7,6 +7,7 @@ import { request } from '../../lib/http/request.ts'
 import type { KubeClient } from '../../lib/kubernetes/client.ts'
 import { paths } from '../../lib/kubernetes/resources.ts'
 import { persistentVolumeView, volumeAttributes } from '../../lib/kubernetes/volumes.ts'
+import { messageOf } from '../../lib/problem.ts'
 import { cachedFor } from '../../lib/time/poll.ts'
 import type { DataAnswer, Plugin } from '../plugin.ts'
 
@@ -118,7 +119,7 @@ export const askHookWithin =
       const isLate = error instanceof Error && error.name === 'AbortError'
       if (isLate) return unknownData(`no answer within ${limits.timeoutMs} ms`)
       // The error contains the arguments. Remove the long question.
-      return unknownData((error instanceof Error ? error.message : String(error)).replace(` ${body}`, ''))
+      return unknownData(messageOf(error).replace(` ${body}`, ''))
     }
   }
 

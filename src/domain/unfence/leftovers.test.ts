@@ -1,4 +1,5 @@
 import { expect, it, onTestFinished, vi } from 'vitest'
+import { testEnv } from '../../../test/support/env.ts'
 import { first } from '../../../test/support/protocol-states.ts'
 import { nodeId } from '../../consensus/protocol/ids.ts'
 import type { KubeClient } from '../../lib/kubernetes/client.ts'
@@ -6,7 +7,7 @@ import { KubeError, type KubeErrorCode } from '../../lib/kubernetes/errors.ts'
 import { paths } from '../../lib/kubernetes/resources.ts'
 import { NETWORK_FENCES, newNetworkFence } from '../failover/fence/network-fence.ts'
 import { fencedTaint } from '../failover/fence/taints.ts'
-import { takeAwayLeftovers } from './leftovers.ts'
+import { Leftovers } from './leftovers.ts'
 
 const errorOf = (code: KubeErrorCode, status: number): KubeError =>
   new KubeError(code, code, { method: 'GET', path: '', status, reason: '' })
@@ -30,15 +31,9 @@ function takeAway(networkFences: () => readonly object[]): ReadonlySet<string> {
   } as unknown as KubeClient
   const sleep = async (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
   const stopping = new AbortController()
-  void takeAwayLeftovers({
-    client,
-    clock: { nowMs: () => 0, isoTime: () => '', sleep },
-    membership: first,
-    isClosingStorage: true,
-    isUnderWay: () => false,
-    onFound: () => {},
-    signal: stopping.signal,
-  }).catch(() => {})
+  const configuration = { networkFence: { classes: { 'rbd.csi.example.com': 'rbd' } } }
+  const env = testEnv({ configuration, client, nowMs: () => 0, sleep, signal: stopping.signal })
+  new Leftovers(env, () => false).remove(first).catch(() => {})
   onTestFinished(() => stopping.abort())
   return clean
 }

@@ -1,9 +1,11 @@
 /** HTTP calls to the API server: kept-alive TLS, a time-out on every call, typed errors. Decides nothing. */
 import { type Connections, createConnections } from '../http/connections.ts'
 import { firstAnswer, type HttpAnswer, LongAnswerError, request } from '../http/request.ts'
+import { messageOf } from '../problem.ts'
 import { createTurns } from '../time/poll.ts'
 import type { Credentials } from './credentials.ts'
 import { errorOfAnswer, isKubeError, KubeError } from './errors.ts'
+import { at } from './reading.ts'
 
 export interface KubeClientOptions {
   readonly credentials: Credentials
@@ -368,7 +370,7 @@ function networkError(call: Call, cause: unknown, isAborted: boolean, timedOutAf
   if (cause instanceof LongAnswerError)
     return new KubeError('bad-answer', `${call.method} ${call.path}: ${cause.message}`, { ...detail, reason: TOO_LONG })
   const code = networkCode(cause)
-  return new KubeError('unavailable', `${call.method} ${call.path}: ${cause instanceof Error ? cause.message : String(cause)}`, {
+  return new KubeError('unavailable', `${call.method} ${call.path}: ${messageOf(cause)}`, {
     ...detail,
     reason: code ?? 'NetworkError',
   })
@@ -377,6 +379,12 @@ function networkError(call: Call, cause: unknown, isAborted: boolean, timedOutAf
 function networkCode(error: unknown): string | undefined {
   const code = (error as { code?: unknown } | undefined)?.code
   return typeof code === 'string' ? code : undefined
+}
+
+/** Asks the API server whether this client has a right. */
+export async function isAllowed(client: KubeClient, resourceAttributes: object, call?: CallOptions): Promise<boolean> {
+  const review = { apiVersion: 'authorization.k8s.io/v1', kind: 'SelfSubjectAccessReview', spec: { resourceAttributes } }
+  return at(await client.create('/apis/authorization.k8s.io/v1/selfsubjectaccessreviews', review, call), 'status', 'allowed') === true
 }
 
 // A client that checks the right to write immediately before each write.

@@ -8,6 +8,7 @@ import { type Cluster, newClusters, newContexts, newUsers, type User } from '@ku
 import { parse } from 'yaml'
 import { MIB, readLimited } from '../disk/files.ts'
 import type { Tls } from '../http/connections.ts'
+import { messageOf } from '../problem.ts'
 
 export class CredentialsError extends Error {
   readonly code: 'unreadable' | 'invalid' | 'missing'
@@ -114,7 +115,7 @@ function readDocument(file: string): KubeconfigDocument {
     if (typeof parsed !== 'object' || parsed === null) throw new Error('it is empty')
     return parsed
   } catch (error) {
-    throw new CredentialsError('invalid', `kubeconfig ${file}: not YAML: ${error instanceof Error ? error.message : String(error)}`, error)
+    throw new CredentialsError('invalid', `kubeconfig ${file}: not YAML: ${messageOf(error)}`, error)
   }
 }
 
@@ -128,11 +129,7 @@ function readKubeconfig(file: string, context: string | undefined): FromFiles<Ku
     try {
       items = read()
     } catch (error) {
-      throw new CredentialsError(
-        'invalid',
-        `kubeconfig ${file}: ${kind}s: ${error instanceof Error ? error.message : String(error)}`,
-        error,
-      )
+      throw new CredentialsError('invalid', `kubeconfig ${file}: ${kind}s: ${messageOf(error)}`, error)
     }
     const found = items.find((item) => nameOf(item) === name)
     if (found === undefined) {
@@ -251,11 +248,7 @@ function readBytes(path: string, what: string): Buffer {
   try {
     return readLimited(path, MAX_FILE_BYTES)
   } catch (error) {
-    throw new CredentialsError(
-      'unreadable',
-      `cannot read ${path} (${what}): ${error instanceof Error ? error.message : String(error)}`,
-      error,
-    )
+    throw new CredentialsError('unreadable', `cannot read ${path} (${what}): ${messageOf(error)}`, error)
   }
 }
 

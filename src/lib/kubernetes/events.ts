@@ -1,4 +1,5 @@
 /** Kubernetes Events, where operators look for them: on the Node, the VM or the pod. Best effort. */
+import { messageOf } from '../problem.ts'
 import type { KubeClient } from './client.ts'
 import { paths } from './resources.ts'
 
@@ -68,7 +69,7 @@ export class EventRecorder {
       try {
         await client.create(paths.events(namespace), event, { signal, timeoutMs: SEND_TIMEOUT_MS })
       } catch (error) {
-        onDropped?.(error instanceof Error ? error.message : String(error))
+        onDropped?.(messageOf(error))
       }
     }
     this.#isSending = false

@@ -3,6 +3,7 @@ import { nodeId } from '../../consensus/protocol/ids.ts'
 import { configurationSchema } from '../../domain/config/schema.ts'
 import { forecast } from '../../domain/failover/capacity/forecast.ts'
 import { rehearsalSnapshot } from '../../domain/failover/executor/observation.ts'
+import { LINSTOR_DRIVER } from '../../domain/piraeus/objects.ts'
 import { readPiraeus } from '../../domain/piraeus/read.ts'
 import type { AskLinstor } from '../../domain/storage/linstor.ts'
 import type { KubeClient } from '../../lib/kubernetes/client.ts'
@@ -12,13 +13,12 @@ import { podView } from '../../lib/kubernetes/pod.ts'
 import { at, listAt, textAt } from '../../lib/kubernetes/reading.ts'
 import { paths } from '../../lib/kubernetes/resources.ts'
 import { persistentVolumeView, volumeAttachmentView } from '../../lib/kubernetes/volumes.ts'
+import { messageOf } from '../../lib/problem.ts'
 import type { ControlPlaneSettings } from '../room-loss/control-plane.ts'
 import type { RoomProblem } from '../room-loss/problems.ts'
 import { clusterProblems, type Prediction, predictLoss, readSurvey, rehearsedFence, type Survey } from '../room-loss/survey.ts'
 import { ADD_ONS, type Cluster, type Nodes, type Pod, roomsOf } from './cluster.ts'
 import { readLinstor } from './read-linstor.ts'
-
-const LINSTOR_DRIVER = 'linstor.csi.linbit.com'
 
 export async function readNodes(client: KubeClient, roomLabel: string): Promise<Nodes> {
   const { items: nodes } = await client.list(paths.nodes, { project: (object) => ({ ...nodeView(object), object }) })
@@ -44,7 +44,7 @@ export async function readForPreflight(
     client.list(paths.pods, { project: podOf }),
     readAddOns(client),
     readVolumes(client),
-    readPiraeus(client).catch((error: unknown) => (error instanceof Error ? error.message : String(error))),
+    readPiraeus(client).catch(messageOf),
   ])
   const problems = new Map<string, readonly RoomProblem[]>()
   for (const room of survey.rooms) {

@@ -1,9 +1,10 @@
 /** Reads LINSTOR's configuration from its REST API, directly or through the API server. Adapter shell. */
+import type { ApiObject } from '../../domain/piraeus/objects.ts'
+import { freezesWriters } from '../../domain/piraeus/plan.ts'
 import type { AskLinstor } from '../../domain/storage/linstor.ts'
 import type { KubeClient } from '../../lib/kubernetes/client.ts'
 import { at, listAt, mapAt, textAt, texts } from '../../lib/kubernetes/reading.ts'
-import { freezesWriters } from '../../domain/piraeus/plan.ts'
-import type { ApiObject } from '../../domain/piraeus/objects.ts'
+import { messageOf } from '../../lib/problem.ts'
 
 interface Replica {
   readonly node: string
@@ -110,7 +111,7 @@ export async function readLinstor(client: KubeClient, direct?: AskLinstor, decla
     const isFreezing = textAt(cluster, `${PREFIX}Net/fencing`) === 'resource-and-stonith'
     return { problem: undefined, isFreezing, resources: resourcesOf(answers), nodes: listAt(answers, 'nodes').map(nodeOf) }
   } catch (error) {
-    const reason = error instanceof Error ? error.message : String(error)
+    const reason = messageOf(error)
     return unread(`LINSTOR does not answer${direct ? '' : ' through the API server'}: ${reason}`)
   }
 }

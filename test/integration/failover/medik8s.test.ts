@@ -2,10 +2,12 @@
 import { describe, expect } from 'vitest'
 import { EXCLUDE_LABEL } from '../../../src/domain/failover/fence/names.ts'
 import { planFailover } from '../../../src/domain/failover/plan/plan.ts'
-import { takeAwayLeftovers } from '../../../src/domain/unfence/leftovers.ts'
+import { Leftovers } from '../../../src/domain/unfence/leftovers.ts'
 import { nodeView, type Taint } from '../../../src/lib/kubernetes/node.ts'
 import { paths } from '../../../src/lib/kubernetes/resources.ts'
-import { roomB, testClock } from '../../support/failover-bed.ts'
+import { createLog } from '../../../src/lib/observe/log.ts'
+import { testEnv } from '../../support/env.ts'
+import { roomB } from '../../support/failover-bed.ts'
 import { exampleInput, exampleLauncher, exampleRecord } from '../../support/failover-examples.ts'
 import { changesOf } from '../../support/medik8s-recordings.ts'
 import { first } from '../../support/protocol-states.ts'
@@ -83,18 +85,11 @@ describe('with Medik8s installed', () => {
     await cluster.unfence(roomB, { by: 'ada' })
     await cluster.standIns.client.patchMerge(paths.node('b1'), { spec: { taints } })
     const later = { ...first, clusterId: roomB.clusterId, epoch: (roomB.epoch + 3) as typeof roomB.epoch }
-    const found: unknown[] = []
-    await takeAwayLeftovers({
-      client: cluster.standIns.client,
-      clock: testClock,
-      membership: later,
-      isClosingStorage: false,
-      isUnderWay: () => false,
-      onFound: (one) => found.push(one),
-      signal: new AbortController().signal,
-    })
+    const lines: string[] = []
+    const log = createLog('warn', 'a1', (line) => void lines.push(line))
+    await new Leftovers(testEnv({ client: cluster.standIns.client, log }), () => false).remove(later)
     const b1 = await nodeOf(cluster, 'b1')
-    expect(found).toMatchObject([{ node: 'b1', isKnown: true }])
+    expect(lines).toEqual([expect.stringContaining('b1 is no longer fenced')])
     expect(b1.taints.filter(({ key }) => key.includes('fenced') || key.includes('out-of-service'))).toEqual([])
     expect(b1.annotations['roomfence.io/unfenced']).toContain('by ada')
   })

@@ -1,13 +1,14 @@
 /** The queries that only read the cluster. Adapter shell. */
 import type { State } from '../../../consensus/protocol/state.ts'
+import type { Env } from '../../../domain/env.ts'
 import { type RbacRule, rbacRules, volumeReleaseRule } from '../../../domain/failover/executor/rbac.ts'
 import { readFences } from '../../../domain/failover/fence/fence-object.ts'
 import type { Fence } from '../../../domain/failover/fence/fence.ts'
 import { fullName } from '../../../domain/failover/fence/names.ts'
 import { readInstances, readSite } from '../../../domain/migration/cluster.ts'
 import { type Homecoming, planHomecoming } from '../../../domain/migration/home.ts'
-import type { KubeClient } from '../../../lib/kubernetes/client.ts'
-import { at } from '../../../lib/kubernetes/reading.ts'
+import { isAllowed, type KubeClient } from '../../../lib/kubernetes/client.ts'
+import { messageOf } from '../../../lib/problem.ts'
 import { realClock } from '../../../lib/time/clock.ts'
 import { cachedFor } from '../../../lib/time/poll.ts'
 import { mayBeInQuarantine } from '../../../report/conditions/reboot.ts'
@@ -27,15 +28,7 @@ const LIMIT_MS = 3_000
 
 const isOver = ({ status }: Fence): boolean => status.phase === 'Finished' || status.phase === 'Unfenced'
 
-export function createFencesRead({
-  client,
-  nowMs,
-  signal,
-}: {
-  readonly client: KubeClient
-  readonly nowMs: () => number
-  readonly signal: AbortSignal
-}): () => Promise<FencesRead> {
+export function createFencesRead({ client, nowMs, signal }: Pick<Env, 'client' | 'nowMs' | 'signal'>): () => Promise<FencesRead> {
   let known: readonly Fence[] = []
   const read = async (): Promise<FencesRead> => {
     try {
@@ -43,15 +36,13 @@ export function createFencesRead({
       known = fences.map((fence, place) => (place > 0 && isOver(fence) ? { ...fence, status: { ...fence.status, workloads: [] } } : fence))
       return { fences: known, problem: '' }
     } catch (error) {
-      return { fences: known, problem: `no API server gives them: ${error instanceof Error ? error.message : String(error)}` }
+      return { fences: known, problem: `no API server gives them: ${messageOf(error)}` }
     }
   }
   return cachedFor(EVERY_MS, nowMs, read)
 }
 
 // Asks the API server which permissions the agents lack.
-
-const REVIEWS = '/apis/authorization.k8s.io/v1/selfsubjectaccessreviews'
 
 /** Undefined if no API server answers. */
 export async function lackingRights(
@@ -74,14 +65,12 @@ async function deniedOf(client: KubeClient, signal: AbortSignal, rules: readonly
   const asked = rules.flatMap(({ apiGroups, resources, verbs }) =>
     apiGroups.flatMap((group) => resources.flatMap((resource) => verbs.map((verb) => ({ group, resource, verb })))),
   )
-  const isAllowed = async ({ group, resource: path, verb }: (typeof asked)[number]): Promise<boolean> => {
+  const ask = async ({ group, resource: path, verb }: (typeof asked)[number]): Promise<boolean> => {
     const [resource, subresource] = path.split('/')
-    const resourceAttributes = { group, resource, verb, ...(subresource !== undefined && { subresource }) }
-    const review = { apiVersion: 'authorization.k8s.io/v1', kind: 'SelfSubjectAccessReview', spec: { resourceAttributes } }
-    return at(await client.create(REVIEWS, review, { signal }), 'status', 'allowed') === true
+    return isAllowed(client, { group, resource, verb, ...(subresource !== undefined && { subresource }) }, { signal })
   }
   try {
-    const answers = await Promise.all(asked.map(isAllowed))
+    const answers = await Promise.all(asked.map(ask))
     return asked.filter((_, index) => answers[index] !== true).map(({ verb, resource }) => `${verb} ${resource}`)
   } catch {
     return undefined

@@ -14,6 +14,7 @@ import type { VmForecast } from '../../../domain/failover/outcome/protection.ts'
 import { isSingleNode } from '../../../domain/failover/plan/attachments.ts'
 import { waitsInSets } from '../../../domain/failover/plan/record.ts'
 import type { Fit } from '../../../domain/scheduling/capacity.ts'
+import { LONGHORN_DRIVER } from '../../../domain/storage/longhorn/longhorn-volumes.ts'
 import type { Advice, Problem } from '../../../lib/problem.ts'
 import { type Findings, flatten } from '../../../report/check.ts'
 import type { AgentFacts } from '../../../report/conditions/agent-facts.ts'
@@ -56,8 +57,6 @@ export interface DrillOptions extends Pick<Env, 'client' | 'configuration' | 'si
   readonly known: AgentFacts
   readonly storageFacts: StorageFacts | undefined
 }
-
-const LONGHORN_DRIVER = 'driver.longhorn.io'
 
 /** Rejects if the room has no running member, or the cluster cannot be read. */
 export async function drill(room: string, options: DrillOptions): Promise<Drill> {

@@ -25,6 +25,7 @@ import {
 import { followSurvivors, recordedOutcome, vmOutcomes } from '../../../domain/failover/outcome/vm-outcome.ts'
 import type { Subscription } from '../../../lib/kubernetes/cache.ts'
 import type { VirtualMachineView } from '../../../lib/kubernetes/kubevirt.ts'
+import { messageOf } from '../../../lib/problem.ts'
 import { createPoll } from '../../../lib/time/poll.ts'
 import type { Failovers } from '../fences/failovers.ts'
 import type { VmWatch } from './vm-watch.ts'
@@ -81,7 +82,7 @@ export class IncidentFollower {
     this.#env = env
     this.#sources = sources
     const onError = (error: unknown): void => {
-      this.#failure = `the Fences cannot be read: ${error instanceof Error ? error.message : String(error)}`
+      this.#failure = `the Fences cannot be read: ${messageOf(error)}`
     }
     this.#poll = createPoll(async (epoch: number) => this.#read(epoch), { nowMs: env.nowMs, everyMs: BUSY_EVERY_MS, onError })
     const onNotRecorded = (error: unknown): void => env.log.debug({ error }, 'could not record the outcomes of the VMs; retrying')

@@ -1,5 +1,6 @@
 /** `roomfence check-reboot`: a gate for reboot tools (docs/operations.md, "Reboot tools"). */
 import { setTimeout as sleep } from 'node:timers/promises'
+import { messageOf } from '../../../lib/problem.ts'
 import type { RebootAnswer } from '../../../report/conditions/reboot.ts'
 
 export function rebootText({ node, isAllowed, obstacles }: RebootAnswer): string {
@@ -18,7 +19,7 @@ export async function waitForReboot(ask: () => Promise<RebootAnswer>, { forMs, e
   const untilMs = performance.now() + forMs
   let shown = ''
   while (performance.now() < untilMs) {
-    const answer = await ask().catch((error: unknown) => (error instanceof Error ? error.message : String(error)))
+    const answer = await ask().catch(messageOf)
     if (typeof answer !== 'string' && (answer.isAllowed || answer.obstacles.some(({ code }) => code === 'not-a-member'))) return answer
     const text = typeof answer === 'string' ? answer : answer.obstacles.map(({ reason, next }) => `${reason} (${next})`).join('; ')
     if (text !== shown) onProgress(`waiting: ${text}`)

@@ -4,6 +4,7 @@ import { type Guest, readSite, roomOfNode, roomsOfSite, type Site } from '../../
 import { preferredRoom } from '../../../domain/migration/home.ts'
 import { obstaclesOf } from '../../../domain/migration/obstacles.ts'
 import { isStuck, STUCK_TEXT } from '../../../domain/migration/progress.ts'
+import { messageOf } from '../../../lib/problem.ts'
 import { inColumns } from '../../../report/conditions/columns.ts'
 import type { PlacedVm } from '../../agent/queries/cluster-reads.ts'
 import { type HomeNote, Migrations, noteWarning, setCordon, writeHomeNotes } from './migrate.ts'
@@ -144,7 +145,7 @@ const flagsOf = (named: Named): string =>
 
 /** Undefined if no VM runs on the nodes. */
 export async function killWarning(named: Named, readVms: () => Promise<readonly PlacedVm[]>): Promise<string | undefined> {
-  const placed = await readVms().catch((error: unknown) => (error instanceof Error ? error.message : String(error)))
+  const placed = await readVms().catch(messageOf)
   if (typeof placed === 'string') return `warning: cannot tell whether VMs run on these nodes. A maintenance kills any that do. ${placed}\n`
   const killed = placed.filter(({ room, node }) => named.room.includes(room) || named.node.includes(node))
   if (killed.length === 0) return undefined

@@ -10,9 +10,10 @@ import { CORDONED_ANNOTATION, readNode } from '../../../lib/kubernetes/node.ts'
 import { unboundPodView } from '../../../lib/kubernetes/pod.ts'
 import { textAt } from '../../../lib/kubernetes/reading.ts'
 import { paths } from '../../../lib/kubernetes/resources.ts'
+import { messageOf } from '../../../lib/problem.ts'
 import { createTurns } from '../../../lib/time/poll.ts'
 import { inColumns } from '../../../report/conditions/columns.ts'
-import { isWorthRetrying, messageOf, type MigrationRun, retry } from './workstation.ts'
+import { isWorthRetrying, type MigrationRun, retry } from './workstation.ts'
 
 interface Result {
   readonly vm: string

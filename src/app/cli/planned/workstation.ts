@@ -6,9 +6,8 @@ import { existsSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { firstNames } from '../../../consensus/protocol/reasons.ts'
 import type { MemberStatus } from '../../../domain/migration/home.ts'
-import type { KubeClient } from '../../../lib/kubernetes/client.ts'
+import { isAllowed, type KubeClient } from '../../../lib/kubernetes/client.ts'
 import { isKubeError, isTransient } from '../../../lib/kubernetes/errors.ts'
-import { at } from '../../../lib/kubernetes/reading.ts'
 import type { AgentStatus } from '../../agent/queries/status.ts'
 import { type ClusterOptions, printLine } from '../options.ts'
 import { askAgent } from '../read-agent.ts'
@@ -60,8 +59,6 @@ const MAX_BACKOFF_LOOKS = 5
 export const isWorthRetrying = (error: unknown): boolean =>
   error instanceof AgentUnavailableError || (isKubeError(error) && isTransient(error) && !/CERT|VERIFY/.test(error.reason))
 
-export const messageOf = (error: unknown): string => (error instanceof Error ? error.message : 'unknown error')
-
 /** Rejects with the last error when the run's time or `retries` are used up. */
 export async function retry<T>(
   { untilMs, lookEveryMs, print }: MigrationRun,
@@ -98,7 +95,6 @@ export function withRetriedReads(run: MigrationRun): MigrationRun {
   }
 }
 
-const REVIEWS = '/apis/authorization.k8s.io/v1/selfsubjectaccessreviews'
 const MIGRATIONS = { group: 'kubevirt.io', resource: 'virtualmachineinstancemigrations' }
 
 interface Needs {
@@ -118,10 +114,7 @@ export async function requireRights(run: MigrationRun, { nodes, namespaces }: Ne
     })),
   ]
   const denied = await Promise.all(
-    rights.map(async ({ text, attributes: resourceAttributes }) => {
-      const review = { apiVersion: 'authorization.k8s.io/v1', kind: 'SelfSubjectAccessReview', spec: { resourceAttributes } }
-      return at(await retry(run, async () => run.client.create(REVIEWS, review)), 'status', 'allowed') === true ? [] : [text]
-    }),
+    rights.map(async ({ text, attributes }) => ((await retry(run, async () => isAllowed(run.client, attributes))) ? [] : [text])),
   )
   if (denied.flat().length > 0)
     throw new Error(

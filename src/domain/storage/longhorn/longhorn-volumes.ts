@@ -6,6 +6,7 @@ import type { KubeClient } from '../../../lib/kubernetes/client.ts'
 import { isKubeError } from '../../../lib/kubernetes/errors.ts'
 import { at, mapAt, textAt } from '../../../lib/kubernetes/reading.ts'
 import { paths } from '../../../lib/kubernetes/resources.ts'
+import { messageOf } from '../../../lib/problem.ts'
 import { cachedFor, createPoll } from '../../../lib/time/poll.ts'
 import type { Env } from '../../env.ts'
 import { refusalReason } from '../../failover/executor/rbac.ts'
@@ -24,7 +25,7 @@ import {
   type SeenModes,
 } from './judge.ts'
 
-const LONGHORN_DRIVER = 'driver.longhorn.io'
+export const LONGHORN_DRIVER = 'driver.longhorn.io'
 const ENGINES = '/apis/longhorn.io/v1beta2/engines'
 const REPLICAS = '/apis/longhorn.io/v1beta2/replicas'
 const READ_EVERY_MS = 60_000
@@ -89,7 +90,7 @@ export class LonghornVolumes implements StorageSystem {
           const atFence = await keep()
           return judgeVolume(volume, await this.#replicas(), atFence, isLost)
         } catch (error) {
-          return unknownData(`its replicas cannot be read: ${error instanceof Error ? error.message : String(error)}`)
+          return unknownData(`its replicas cannot be read: ${messageOf(error)}`)
         }
       },
     }
