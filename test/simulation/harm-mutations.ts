@@ -4,6 +4,11 @@ import type { ScenarioMutation } from './mutant.ts'
 
 export const harmMutations: readonly ScenarioMutation[] = [
   {
+    name: 'a room that overrules a false confirmation keeps its taints',
+    edits: [edit('app/agent/fences/coordinator.ts#leavesTaints', 'now.cause.overrules !== undefined', 'false')],
+    scenario: 'false-confirmation-reaches-the-api-first',
+  },
+  {
     name: 'a restarted agent gives wrongly confirmed nodes no time to object',
     edits: [edit('app/agent/fences/failovers.ts', 'this.#apiUnreachableAtMs, process.awakeSinceMs', 'this.#apiUnreachableAtMs')],
     scenario: 'false-confirmation-and-agent-restart',

@@ -26,9 +26,11 @@ export interface CoordinatorPorts extends FailoverPorts, UnfencingPorts {
 
 const NO_EPOCHS: ReadonlySet<number> = new Set()
 
-/** A node was un-fenced, or cancelled its shutdown and has the taint of a fence that never came. */
+/** A node was un-fenced, or has the taint of a fence that never came: it cancelled its shutdown, or overruled a false confirmation. */
 const leavesTaints = (now: Membership, before: Membership | undefined): boolean =>
-  now.cause.kind === 'no-op' || (before !== undefined && fencedNodes(before).some((node) => memberOf(now, node)?.standing !== 'fenced'))
+  now.cause.kind === 'no-op' ||
+  (now.cause.kind === 'forced' && now.cause.overrules !== undefined) ||
+  (before !== undefined && fencedNodes(before).some((node) => memberOf(now, node)?.standing !== 'fenced'))
 
 export class Coordinator {
   readonly failovers: Failovers
