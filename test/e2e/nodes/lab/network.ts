@@ -63,6 +63,14 @@ const filtered = (table: string, hook: string, rule: string): Link => ({
 })
 
 export const betweenRooms = filtered('rooms', 'forward', 'iifname room-a oifname room-b drop; iifname room-b oifname room-a drop')
+/** LINSTOR gives each volume a port, from 7000 up. */
+export const storageBetweenRooms = filtered(
+  'storage',
+  'forward',
+  ['iifname room-a oifname room-b', 'iifname room-b oifname room-a']
+    .flatMap((way) => ['sport', 'dport'].map((end) => `${way} tcp ${end} 7000-7999 drop`))
+    .join('; '),
+)
 export const toWitness = filtered('witness', 'input', `tcp dport ${WITNESS_PORT} drop`)
 /** Connections are refused rather than dropped, so clients return soon after the link heals. */
 const refusedApi = (match: string): Link => filtered('api', 'input', `${match} tcp dport ${API_PORT} reject with tcp reset`)

@@ -21,6 +21,8 @@ export interface Lab {
   readonly machine: (name: string) => Machine
   /** With DRBD: what the volumes are filled with, and LINSTOR's controllers. */
   readonly piraeus: { readonly images: readonly SharedDisk[]; readonly controllers: Controllers } | undefined
+  /** With DRBD: judges the replicas of another node from now on. */
+  readonly replaceReplicas: (lost: string, rebuilt: string) => void
   readonly runs: () => readonly GuestRun[]
   readonly takeDamage: () => readonly string[]
   /** Waits and prints its progress. @param knownWaitMs a wait by design, which does not count against the limit. @returns how long it took, in ms */
@@ -67,7 +69,8 @@ export async function startLab(systemDisk: string, nodesPerRoom: number, print: 
   for (const machine of machines) machine.powerOn()
   if (PIRAEUS) await cluster.kubectl('create', 'namespace', NAMESPACE)
   const replicas = ['a1', 'b1'].flatMap((name) => ownDisks.get(name) ?? [])
-  const disks = PIRAEUS ? VMS.map((vm) => openReplicaRecords(replicas.filter((disk) => disk.vm === vm))) : sharedDisks.map(openRecords)
+  const replicated = PIRAEUS ? VMS.map((vm) => openReplicaRecords(replicas.filter((disk) => disk.vm === vm))) : []
+  const disks = PIRAEUS ? replicated : sharedDisks.map(openRecords)
   const doubleMounts: string[] = []
   const polling = setInterval(() => {
     const mounting = machines.filter((machine) => machine.hasMounted()).map(({ name }) => name)
@@ -82,6 +85,12 @@ export async function startLab(systemDisk: string, nodesPerRoom: number, print: 
     machines,
     machine: (name) => machines.find((one) => one.name === name) as Machine,
     piraeus: PIRAEUS ? { images: sharedDisks, controllers: runControllers(cluster, machines, stopping.signal) } : undefined,
+    replaceReplicas: (lost, rebuilt) => {
+      for (const [index, records] of replicated.entries()) {
+        const [from, to] = [lost, rebuilt].map((name) => ownDisks.get(name)?.[index])
+        if (from && to) records.replace(from, to)
+      }
+    },
     runs: () => disks.flatMap((disk) => disk.runs()),
     takeDamage: () => [...disks.flatMap((disk) => disk.takeDamage()), ...doubleMounts.splice(0)],
     until: (what, isDone, knownWaitMs) => waitFor(print, what, isDone, knownWaitMs),

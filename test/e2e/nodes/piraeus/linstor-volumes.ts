@@ -27,7 +27,7 @@ export const FREEZE_MODE = {
 }
 
 /** Reads the path, or posts the body to it. */
-async function linstor<T = unknown>(path: string, body?: unknown, method = 'POST'): Promise<T> {
+export async function linstor<T = unknown>(path: string, body?: unknown, method = 'POST'): Promise<T> {
   const post = body === undefined ? {} : { method, body: JSON.stringify(body), headers: { 'content-type': 'application/json' } }
   const answer = await fetch(`${LINSTOR_URL}/v1/${path}`, { ...post, signal: AbortSignal.timeout(180_000) })
   if (!answer.ok) throw new Error(`LINSTOR answers ${answer.status} to ${path}: ${await answer.text()}`)
@@ -65,6 +65,9 @@ export async function isInSync(machine: Machine): Promise<boolean> {
   return VMS.every((vm) => status.includes(`pvc-${vm}`)) && !/connection:|replication:|disk:(?!UpToDate|Diskless)/.test(status)
 }
 
+export const createPool = (node: string, name: string): Promise<unknown> =>
+  linstor(`nodes/${node}/storage-pools`, { storage_pool_name: name, provider_kind: 'LVM', props: { 'StorDriver/StorPoolName': name } })
+
 /** @param isZoned whether the group has `replicasOnDifferent`. Without it, LINSTOR adds a tie-breaker if there is a third node. */
 export async function createVolumes(lab: Lab, images: readonly SharedDisk[], isZoned: boolean): Promise<void> {
   await lab.until('LINSTOR answers', async () => Array.isArray(await linstor('nodes')))
@@ -77,9 +80,8 @@ export async function createVolumes(lab: Lab, images: readonly SharedDisk[], isZ
   await lab.cluster.kubectl('apply', '--filename', join(import.meta.dirname, 'node-pods.yaml'))
   await lab.until('all satellites are online', areOnline)
   for (const { vm } of images) {
-    const pool = { storage_pool_name: `pool-${vm}`, provider_kind: 'LVM', props: { 'StorDriver/StorPoolName': `pool-${vm}` } }
-    for (const name of ['a1', 'b1']) await linstor(`nodes/${name}/storage-pools`, pool)
-    const filter = { place_count: 2, storage_pool_list: [pool.storage_pool_name], ...(isZoned && { replicas_on_different: [ZONE] }) }
+    for (const name of ['a1', 'b1']) await createPool(name, `pool-${vm}`)
+    const filter = { place_count: 2, storage_pool_list: [`pool-${vm}`], ...(isZoned && { replicas_on_different: [ZONE] }) }
     await linstor('resource-groups', { name: `group-${vm}`, select_filter: filter })
     await linstor(`resource-groups/group-${vm}/spawn`, { resource_definition_name: `pvc-${vm}`, volume_sizes: [VOLUME_KIB] })
   }

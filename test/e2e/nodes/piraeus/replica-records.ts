@@ -24,7 +24,12 @@ export function makeBackingDisks(directory: string, images: readonly SharedDisk[
 
 const nodeOf = (uuid: string): string => uuid.slice(0, 2)
 
-export function openReplicaRecords(disks: readonly SharedDisk[]): Records {
+export interface ReplicaRecords extends Records {
+  /** Judges a rebuilt replica in place of a lost one, if that is among the disks. */
+  readonly replace: (lost: SharedDisk, rebuilt: SharedDisk) => void
+}
+
+export function openReplicaRecords(disks: readonly SharedDisk[]): ReplicaRecords {
   const replicas = disks.map((disk) => ({ ...disk, descriptor: openSync(disk.file, 'r'), count: 0 }))
   const seen = new Set<string>()
   const acknowledged = new Map<number, string>()
@@ -55,6 +60,12 @@ export function openReplicaRecords(disks: readonly SharedDisk[]): Records {
       for (const replica of replicas)
         for (let uuid = writerOf(replica, replica.count + 1); uuid !== undefined; uuid = writerOf(replica, replica.count + 1))
           note(replica, ++replica.count, uuid, nowMs)
+    },
+    replace: (lost, { file }) => {
+      for (const replica of replicas.filter((one) => one.file === lost.file)) {
+        closeSync(replica.descriptor)
+        Object.assign(replica, { file, descriptor: openSync(file, 'r') })
+      }
     },
     runs: () => [...runs.values()],
     /** Call it when the replicas are in sync. */

@@ -1,11 +1,12 @@
 /** Freeze mode with a node that has no replica. These scenarios start from Piraeus' defaults, where that node is the tie-breaker. */
 import assert from 'node:assert/strict'
+import type { Machine } from '../lab/machines.ts'
 import type { Lab } from '../lab/real-nodes.ts'
 import { FAST_PING, FREEZE_MODE, inSatellite, setProperties } from '../piraeus/linstor-volumes.ts'
 import { VMS } from '../vm/disks.ts'
 import { createHolder } from '../vm/vm-workload.ts'
 import { powerOffRoom, prepareDrbdOn, timedFailOver } from './drbd.ts'
-import { inSeconds, machinesIn, type NodeScenario } from './state.ts'
+import { inSeconds, machinesIn, type NodeScenario, writingRuns } from './state.ts'
 import { undisturbed, unfenceAll } from './steps.ts'
 
 const HOLDER = 'migration-source'
@@ -42,12 +43,18 @@ const disklessRemoved: NodeScenario = {
   },
 }
 
+/** Both guests write on b2, in freeze mode. */
+export async function prepareDiskless(lab: Lab): Promise<Machine> {
+  if (!writingRuns(lab).some(({ node }) => node === 'b2')) await turnOnFreezeMode(lab)
+  const b2 = await prepareDrbdOn(lab, 'b2', true)
+  assert.equal((await inSatellite(b2, 'drbdsetup status')).match(/role:Primary\s+disk:Diskless/g)?.length, VMS.length)
+  return b2
+}
+
 const disklessWriter: NodeScenario = {
   name: 'drbd-diskless-writer',
   run: async (lab) => {
-    await turnOnFreezeMode(lab)
-    const b2 = await prepareDrbdOn(lab, 'b2', true)
-    assert.equal((await inSatellite(b2, 'drbdsetup status')).match(/role:Primary\s+disk:Diskless/g)?.length, VMS.length)
+    const b2 = await prepareDiskless(lab)
     const result = await timedFailOver(lab, b2, ['storage'], () => powerOffRoom(lab, b2))
     return `${result}; ${await unfenceAll(lab, machinesIn(lab, b2.room))}`
   },

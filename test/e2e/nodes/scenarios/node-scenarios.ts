@@ -13,6 +13,7 @@ import { agentStall, restartInMaintenance, switchRestart, switchRestartWithOther
 import { powerLoss, taintBaseline } from './power-loss.ts'
 import { privileges } from './privileges.ts'
 import { bootWithoutApi, confirmDeadOnHost, earlyReturn, linkCut } from './room-faults.ts'
+import { SITE_SCENARIOS } from './site.ts'
 import { upgrade } from './upgrade.ts'
 
 /** These run before the installation. */
@@ -34,6 +35,7 @@ export const ALL_SCENARIOS = [
   switchRestart,
   restartInMaintenance,
   ...MAIN_SCENARIOS,
+  ...(HAS_TIE_BREAKER ? SITE_SCENARIOS : []),
   powerLoss(true),
   earlyReturn,
   agentHung,

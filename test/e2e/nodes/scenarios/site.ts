@@ -1,0 +1,137 @@
+/** Events in the life of a site whose guests run on b2, without a replica. The replicas are on a1 and b1. */
+import assert from 'node:assert/strict'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { FENCED_TAINT_KEY } from '../../../../src/domain/failover/fence/names.ts'
+import { upgradeWith } from '../lab/install.ts'
+import { betweenRooms, storageBetweenRooms } from '../lab/network.ts'
+import type { Lab } from '../lab/real-nodes.ts'
+import { createPool, inSatellite, isInSync, linstor } from '../piraeus/linstor-volumes.ts'
+import { VMS } from '../vm/disks.ts'
+import { prepareDiskless } from './diskless.ts'
+import { stalledBy, timedFailOver } from './drbd.ts'
+import { holdsForAll, inSeconds, machinesIn, mayRun, type NodeScenario, taintKeysOf, writingRuns } from './state.ts'
+import { undisturbed, unfenceAll } from './steps.ts'
+
+/** How long the guests write to one replica alone. */
+const ALONE_MS = 15_000
+
+function untilWriting(lab: Lab): Promise<number> {
+  const sinceMs = performance.now()
+  return lab.until('both guests write again', () => writingRuns(lab).filter(({ lastMs }) => lastMs > sinceMs).length === VMS.length)
+}
+
+/** b1 loses power, then a1, and both return. a1 has the newest data, and each guest has one write pending. */
+const replicasReboot: NodeScenario = {
+  name: 'site-replicas-reboot',
+  run: async (lab) => {
+    await prepareDiskless(lab)
+    const [a1, b1] = [lab.machine('a1'), lab.machine('b1')]
+    const stall = await stalledBy(lab, b1.powerOff)
+    await sleep(ALONE_MS)
+    await a1.powerOff()
+    await lab.until('a1 is fenced', async () => (await taintKeysOf(lab, a1)).includes(FENCED_TAINT_KEY))
+    for (const one of [a1, b1]) one.powerOn()
+    // b1 was lost alone, so it returns by itself. The loss of a1 was that of a room.
+    const tookMs = await untilWriting(lab)
+    const unfenced = await unfenceAll(lab, [a1])
+    await lab.until('b1: permit', () => mayRun(b1))
+    return `without b1, ${stall}; they write again ${inSeconds(tookMs)} after the power returned; ${unfenced}`
+  },
+}
+
+/** Only DRBD is cut. The test types the commands that `status` and the runbook give. */
+const storageCut: NodeScenario = {
+  name: 'site-storage-cut',
+  run: async (lab) => {
+    await prepareDiskless(lab)
+    const { type } = lab.workstation
+    await storageBetweenRooms.cut()
+    let options: string | undefined
+    const printedMs = await lab.until('status prints a command', async () => {
+      options = /roomfence maintenance (--\S+ \S+) --by NAME/.exec(await type('kubectl roomfence status').catch(String))?.[1]
+      return options !== undefined
+    })
+    assert.deepEqual(writingRuns(lab), [], 'a guest writes during the cut')
+    const [tookMs] = await Promise.all([untilWriting(lab), type(`kubectl roomfence maintenance ${options} --by test-admin`)])
+    await storageBetweenRooms.heal()
+    await type(`kubectl roomfence end-maintenance ${options} --by test-admin`)
+    await lab.until('all nodes have a permit', () => holdsForAll(lab.machines, mayRun))
+    return `status prints "maintenance ${options}" after ${inSeconds(printedMs)}; the guests write ${inSeconds(tookMs)} after it is typed`
+  },
+}
+
+/** LINSTOR's two commands for a snapshot surround a link cut. The second one thaws the writers of the room that loses. */
+const snapshotAtCut: NodeScenario = {
+  name: 'site-snapshot-at-cut',
+  run: async (lab) => {
+    const b2 = await prepareDiskless(lab)
+    const onVolumes = (command: string) => inSatellite(b2, `drbdadm ${command} all`)
+    await onVolumes('suspend-io')
+    const result = await timedFailOver(lab, b2, ['storage'], async () => {
+      await betweenRooms.cut()
+      await inSatellite(b2, `sh -c 'until [ $(drbdsetup status | grep -c user,fencing) = ${VMS.length} ]; do sleep 0.1; done'`)
+      await onVolumes('resume-io')
+    })
+    await betweenRooms.heal()
+    return `${result}; ${await unfenceAll(lab, machinesIn(lab, b2.room))}`
+  },
+}
+
+const hostDies: NodeScenario = {
+  name: 'site-host-dies',
+  run: async (lab) => {
+    await upgradeWith(lab, '--set config.timings.detectHostMs=6000')
+    await lab.workstation.type('kubectl -n roomfence rollout status daemonset roomfence --timeout=5m')
+    await prepareDiskless(lab)
+    const b1 = lab.machine('b1')
+    return `${await stalledBy(lab, b1.powerOff)}; ${await unfenceAll(lab, [b1])}`
+  },
+}
+
+const EXTRA_KIB = 4_096
+
+/** Creates, resizes and clones a volume beside those of the guests. */
+const volumeChanges: NodeScenario = {
+  name: 'site-volume-changes',
+  run: async (lab) => {
+    await prepareDiskless(lab)
+    const a1 = lab.machine('a1')
+    const untilInSync = () => lab.until('the replicas are in sync', () => isInSync(a1))
+    return undisturbed(lab, async () => {
+      await linstor('resource-groups/group-block/spawn', { resource_definition_name: 'original', volume_sizes: [EXTRA_KIB] })
+      await untilInSync()
+      await linstor('resource-definitions/original/volume-definitions/0', { size_kib: 3 * EXTRA_KIB }, 'PUT')
+      await untilInSync()
+      await inSatellite(a1, `sh -ec 'printf marker | dd of=$(drbdadm sh-dev original) conv=fsync'`)
+      await linstor('resource-definitions/original/clone', { name: 'copy' })
+      await lab.until(
+        'the clone is complete',
+        async () => (await linstor<{ status: string }>('resource-definitions/original/clone/copy')).status === 'COMPLETE',
+      )
+      await untilInSync()
+      assert.equal(await inSatellite(lab.machine('b1'), `sh -ec 'head -c 6 $(drbdadm sh-dev copy)'`), 'marker')
+      for (const name of ['copy', 'original']) await linstor(`resource-definitions/${name}`, {}, 'DELETE')
+    })
+  },
+}
+
+/** b1 dies for good, and its replicas are rebuilt on b2. They must count when a1 is lost. No scenario can follow this one. */
+const replicasRebuilt: NodeScenario = {
+  name: 'site-replicas-rebuilt',
+  run: async (lab) => {
+    await prepareDiskless(lab)
+    const a1 = lab.machine('a1')
+    await stalledBy(lab, lab.machine('b1').powerOff)
+    await linstor('nodes/b1/lost', {}, 'DELETE')
+    for (const vm of VMS) {
+      await createPool('b2', `pool-${vm}`)
+      await linstor(`resource-definitions/pvc-${vm}/resources/b2/toggle-disk/diskful/pool-${vm}`, {}, 'PUT')
+    }
+    await lab.until('the replicas are rebuilt', () => isInSync(a1))
+    lab.replaceReplicas('b1', 'b2')
+    await sleep(ALONE_MS)
+    return `without a1, ${await stalledBy(lab, a1.powerOff)}; ${await unfenceAll(lab, [a1])}`
+  },
+}
+
+export const SITE_SCENARIOS = [replicasReboot, storageCut, snapshotAtCut, hostDies, volumeChanges, replicasRebuilt]
