@@ -60,7 +60,8 @@ describe('the RBAC rules in deploy/', () => {
   test('let agents publish their identity, init create genesis, and agents read it', async () => {
     const agent = clientOf('agent')
     await agent.probe()
-    expect(await readRoom(agent, nodeId('a1'), 'topology.kubernetes.io/zone')).toBe('room-a')
+    const configuration = { node: 'a1', cluster: { roomLabel: 'topology.kubernetes.io/zone' } } as never
+    expect(await readRoom({ client: agent, configuration })).toBe('room-a')
     for (const name of ['a1', 'b1'])
       await publishIdentity(agent, nodeId(name), {
         incarnation: incarnation(`i-${name}`),
