@@ -1,4 +1,5 @@
 /** Tracks whether the API server is reachable. This is evidence, and never a reason to fence by itself. */
+import { messageOf } from '../../lib/problem.ts'
 
 export interface ApiReachability {
   /** Undefined before the first probe ended. */
@@ -36,7 +37,7 @@ export function startApiProbe({ probe, everyMs, timeoutMs, onChange }: ApiProbeO
       await Promise.race([probe(signal), aborted])
       return undefined
     } catch (error) {
-      return error instanceof Error ? error.message : String(error)
+      return messageOf(error)
     }
   }
 

@@ -4,6 +4,7 @@
  */
 import { rmSync, statSync, writeFileSync } from 'node:fs'
 import { readSmallFile, TooLargeError } from '../../lib/disk/files.ts'
+import { messageOf } from '../../lib/problem.ts'
 import { type Key, keyOf } from './packet.ts'
 
 const MIN_BYTES = 32
@@ -85,7 +86,7 @@ function attempt<Result>(action: () => Result, fallback: Result, onProblem: OnPr
   try {
     return action()
   } catch (error) {
-    onProblem(error instanceof Error ? error.message : String(error))
+    onProblem(messageOf(error))
     return fallback
   }
 }

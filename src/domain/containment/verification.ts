@@ -1,5 +1,6 @@
 /** Waiting until containment is verified, or until its time is up. Adapter. */
 import { setTimeout as sleep } from 'node:timers/promises'
+import { messageOf } from '../../lib/problem.ts'
 import type { Workload } from './workloads.ts'
 
 export interface Unverified {
@@ -62,7 +63,7 @@ async function inTime(
   try {
     return await Promise.race([look(), tooLate])
   } catch (error) {
-    return [{ podUid: 'node', reason: error instanceof Error ? error.message : String(error) }]
+    return [{ podUid: 'node', reason: messageOf(error) }]
   } finally {
     timer.abort()
   }

@@ -1,5 +1,6 @@
 /** Reads and controls the local DRBD through drbdsetup. Adapter. */
 import { accessSync, readFileSync } from 'node:fs'
+import { messageOf } from '../../lib/problem.ts'
 import type { DrbdCommand } from './commands.ts'
 import { withCounters } from './counters.ts'
 import { CommandRunner } from './execute.ts'
@@ -133,7 +134,7 @@ export class LocalDrbd implements Drbd {
   }
 
   async execute(command: DrbdCommand): Promise<Executed> {
-    const result = await this.#run(command).catch((error: unknown) => ({ exitCode: undefined, message: reasonOf(error) }))
+    const result = await this.#run(command).catch((error: unknown) => ({ exitCode: undefined, message: messageOf(error) }))
     return { ...result, snapshot: await this.#request([command.resource], CHANGES_OPTIONS.has(command.kind)) }
   }
 
@@ -235,7 +236,7 @@ export class LocalDrbd implements Drbd {
     try {
       resources = reusing(before?.resources, this.#markNew(await this.#status(), readAtMs))
     } catch (error) {
-      return { kind: 'unknown', reason: reasonOf(error) }
+      return { kind: 'unknown', reason: messageOf(error) }
     }
     const isRecent = before?.problems.length === 0 && readAtMs - before.shownAtMs < SHOWN_EVERY_READINGS * readEveryMs
     if (isRecent && wanted.options.size === 0 && areSameStates(before.resources, resources))
@@ -253,12 +254,12 @@ export class LocalDrbd implements Drbd {
       if (this.#lastShow?.text !== text) this.#lastShow = { text, shown: reusing(before?.shown, this.#parseShow(text)) }
       shown = reusing(before?.shown, this.#lastShow.shown)
     } catch (error) {
-      problems.push(reasonOf(error))
+      problems.push(messageOf(error))
     }
     try {
       usermodeHelper = readFileSync(this.#configuration.usermodeHelperFile, 'utf8').trim()
     } catch (error) {
-      problems.push(reasonOf(error))
+      problems.push(messageOf(error))
     }
     return { shownAtMs, shown, usermodeHelper, problems }
   }
@@ -330,5 +331,3 @@ function exists(path: string): boolean {
     return !['ENOENT', 'ENOTDIR'].includes((error as NodeJS.ErrnoException).code ?? '')
   }
 }
-
-const reasonOf = (error: unknown): string => (error instanceof Error ? error.message : String(error))

@@ -9,6 +9,7 @@ import { isAsker } from '../../consensus/protocol/power.ts'
 import { nodeProof } from '../../consensus/protocol/proof.ts'
 import { hasPermit } from '../../consensus/protocol/running.ts'
 import type { Effect, Input } from '../../consensus/protocol/state.ts'
+import { messageOf } from '../../lib/problem.ts'
 import { createPoll } from '../../lib/time/poll.ts'
 import type { Plugin, PowerContext, PowerReading, PowerSwitch } from '../plugin.ts'
 
@@ -95,7 +96,7 @@ function watch(one: WatchedSwitch, firstAtMs: number, { state, nowMs, feed, log 
     noteProblem(undefined)
   }
   const retryAfter = (pauseMs: number) => (error: unknown) => {
-    noteProblem(`${name}: ${error instanceof Error ? error.message : String(error)}`)
+    noteProblem(`${name}: ${messageOf(error)}`)
     return pauseMs
   }
   const quiet = createPoll(read, { nowMs, everyMs: QUIET_EVERY_MS, onError: retryAfter(PROBLEM_EVERY_MS) })

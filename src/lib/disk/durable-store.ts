@@ -8,6 +8,7 @@
 import { constants } from 'node:fs'
 import { access, link, mkdir, readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
+import { messageOf } from '../problem.ts'
 import { type DirectoryLock, lockDirectory } from './directory-lock.ts'
 import { type Disk, realDisk, syncPath } from './files.ts'
 import { decodeStateFile, DurableError, type DurableErrorCode, encodeStateFile, errnoOf, refusedBySystem } from './state-file.ts'
@@ -69,7 +70,7 @@ async function loadFrom<T>(files: Files, parse: (value: unknown) => T): Promise<
   try {
     return { kind: 'value', value: parse(record.value), generation: record.generation }
   } catch (cause) {
-    const reason = cause instanceof Error ? cause.message : String(cause)
+    const reason = messageOf(cause)
     throw new DurableError(
       'invalid',
       files.state,

@@ -1,5 +1,6 @@
 /** Serves metrics and probes from a separate thread, and supplies that thread with its pages. Adapter. */
 import { Worker } from 'node:worker_threads'
+import { messageOf } from '../problem.ts'
 import { answer } from './answer.ts'
 import type { HttpReport, HttpTask, Pages } from './http-worker.ts'
 
@@ -114,6 +115,6 @@ async function numbersOf({ metrics }: ObserveOptions): Promise<string> {
   try {
     return answer('200 OK', await metrics())
   } catch (error) {
-    return answer('500 Internal Server Error', `${error instanceof Error ? error.message : String(error)}\n`)
+    return answer('500 Internal Server Error', `${messageOf(error)}\n`)
   }
 }

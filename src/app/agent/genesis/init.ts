@@ -11,7 +11,7 @@ import type { KubeClient } from '../../../lib/kubernetes/client.ts'
 import { isKubeError } from '../../../lib/kubernetes/errors.ts'
 import { AGENT_ANNOTATION, listNodes } from '../../../lib/kubernetes/node.ts'
 import { textAt } from '../../../lib/kubernetes/reading.ts'
-import { formatAdvice } from '../../../lib/problem.ts'
+import { formatAdvice, messageOf } from '../../../lib/problem.ts'
 import { nowMs, sleep } from '../../../lib/time/clock.ts'
 import { runChecks } from '../../../report/check.ts'
 import { nodeChecks } from '../../../report/preflight/checks.ts'
@@ -177,7 +177,7 @@ function readable(made: Membership): Membership {
   try {
     return parseMembership(JSON.parse(JSON.stringify(made)))
   } catch (cause) {
-    const reason = cause instanceof Error ? cause.message : String(cause)
+    const reason = messageOf(cause)
     throw new InitError('nodes', `agents could not read this genesis (${reason}): look at ${AGENT_ANNOTATION} on the Nodes`)
   }
 }

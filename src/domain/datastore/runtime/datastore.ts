@@ -4,6 +4,7 @@ import { nodeId } from '../../../consensus/protocol/ids.ts'
 import { openDurableStore } from '../../../lib/disk/durable-store.ts'
 import { runProgram } from '../../../lib/exec.ts'
 import type { Log } from '../../../lib/observe/log.ts'
+import { messageOf } from '../../../lib/problem.ts'
 import type { Configuration } from '../../config/schema.ts'
 import { createCommand, type Instance } from '../instance.ts'
 import { createPostgres } from '../postgres.ts'
@@ -57,7 +58,7 @@ async function runConfigured(field: string, [program, ...args]: readonly string[
     const { exitCode, stderr } = await runProgram(program, args, { timeoutMs, outputLimitBytes: OUTPUT_LIMIT_BYTES })
     if (exitCode !== 0) log.error(`datastore: ${field} exited with code ${exitCode}: ${stderr.trim().slice(0, 500)}`)
   } catch (error) {
-    log.error({ error }, `datastore: ${field}: ${error instanceof Error ? error.message : String(error)}`)
+    log.error({ error }, `datastore: ${field}: ${messageOf(error)}`)
   }
 }
 

@@ -8,6 +8,7 @@ import type { DatastoreStatement } from '../../../consensus/wire/statements.ts'
 import type { Received } from '../../../consensus/wire/transport.ts'
 import type { Log } from '../../../lib/observe/log.ts'
 import type { Metrics } from '../../../lib/observe/metrics.ts'
+import { messageOf } from '../../../lib/problem.ts'
 import { type Action, type Instance, type InstanceReading, NotRunning } from '../instance.ts'
 import {
   afterStatement,
@@ -115,8 +116,6 @@ const NOT_READ: LastRead = {
   statement: undefined,
   kept: newMemory(0),
 }
-
-const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error))
 
 export function runDatastore(options: DatastoreOptions): Datastore {
   const { instance, other, lookEveryMs, mayGiveUpMs, isDryRun, nowMs, state, log, metrics } = options
