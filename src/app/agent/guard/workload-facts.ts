@@ -13,17 +13,16 @@ const API_INTERVAL_MS = 2_000
 const VISIBLE_INTERVAL_MS = 10_000
 /** Blindness is often brief, as when a pod starts or ends during the check. */
 const BLIND_INTERVAL_MS = 500
+const NOT_CHECKED = 'the agent has not looked yet'
 const REFUSED = "cannot list or delete this node's pods, retrying; if a policy refuses, apply this version's deploy/15-admission.yaml"
 
 export class WorkloadFacts {
   /** Why the agent cannot see its node's pods, and what to set. */
-  blindness: string | undefined = 'the agent has not looked yet'
+  blindness: string | undefined = NOT_CHECKED
   readonly #env: Env
   readonly #pods: Pods
   readonly #longGrace: LongGrace
   readonly #api: Poll<[(signal: AbortSignal) => Promise<void>]>
-  /** False until the first check has ended. */
-  #isBlind = false
   #areHeld = false
 
   constructor(env: Env, pods: Pods, longGrace: LongGrace) {
@@ -64,6 +63,11 @@ export class WorkloadFacts {
     if (names.some((name) => facts[name] !== process.workloads[name])) feed({ kind: 'workloads', facts })
   }
 
+  /** False until the first check has ended. */
+  get #isBlind(): boolean {
+    return this.blindness !== undefined && this.blindness !== NOT_CHECKED
+  }
+
   async #checkVisibility(): Promise<void> {
     const { configuration, sleep, signal, log, metrics } = this.#env
     while (!signal.aborted) {
@@ -72,7 +76,6 @@ export class WorkloadFacts {
         log.error(`this agent cannot verify any pause or kill, and states no watchdog: ${reason}`)
       if (reason === undefined && this.#isBlind) log.info('this agent sees the pods of its node')
       this.blindness = reason
-      this.#isBlind = reason !== undefined
       metrics.containmentBlind.set(Number(this.#isBlind))
       await sleep(this.#isBlind ? BLIND_INTERVAL_MS : VISIBLE_INTERVAL_MS, signal)
     }
