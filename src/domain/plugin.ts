@@ -71,10 +71,10 @@ export interface PowerSwitch {
   /** For messages: "the BMC of b1". */
   readonly name: string
   /** Checks that it belongs to its node. It is called every few minutes while the node is not fenced. */
-  readonly verify: () => Promise<PowerState>
+  verify(): Promise<PowerState>
   /** Is the node off? It must work without an API server. */
-  readonly read: () => Promise<PowerReading>
+  read(): Promise<PowerReading>
   /** Whether an earlier command may still take effect. */
-  readonly isBusy: () => Promise<boolean>
-  readonly close: () => Promise<void>
+  isBusy(): Promise<boolean>
+  close(): Promise<void>
 }

@@ -14,7 +14,7 @@ export interface LaunchLimits extends Pick<ProgramLimits, 'timeoutMs' | 'outputL
 }
 
 /** Further shells exit after `IDLE_MS` without work. */
-const KEPT_SHELLS = 2
+const MAX_IDLE_SHELLS = 2
 const IDLE_MS = 10_000
 
 export class Launcher {
@@ -22,7 +22,7 @@ export class Launcher {
   #idle: Shell[] = []
   #turn: Promise<void> = Promise.resolve()
   #isStopped = false
-  readonly #trim = setTimeout(() => this.#keep(KEPT_SHELLS), IDLE_MS).unref()
+  readonly #trim = setTimeout(() => this.#keep(MAX_IDLE_SHELLS), IDLE_MS).unref()
 
   /** Programs start in the order of the calls. @throws ProgramError if the program did not exit by itself. */
   async run(program: string, parameters: readonly string[], limits: LaunchLimits): Promise<ProgramResult> {
@@ -35,7 +35,7 @@ export class Launcher {
     } finally {
       this.#idle.push(shell)
       if (this.#isStopped) this.#keep(0)
-      else if (this.#idle.length > KEPT_SHELLS) this.#trim.refresh()
+      else if (this.#idle.length > MAX_IDLE_SHELLS) this.#trim.refresh()
     }
   }
 

@@ -1,6 +1,6 @@
 /** The metrics that there are, the tables of docs/reference/metrics.md made from them, and the names in dashboards and rules. */
 import { createMetrics } from '../../src/lib/observe/metrics.ts'
-import { witnessMetrics } from '../../src/consensus/witness/server.ts'
+import { WitnessMetrics } from '../../src/consensus/witness/server.ts'
 
 export interface Metric {
   readonly name: string
@@ -23,9 +23,7 @@ export function agentMetrics(): readonly Metric[] {
 }
 
 export function witnessServerMetrics(): readonly Metric[] {
-  const text = witnessMetrics(() => 0).text({ current: () => null, failure: () => undefined } as unknown as Parameters<
-    ReturnType<typeof witnessMetrics>['text']
-  >[0])
+  const text = new WitnessMetrics(() => 0).text({ current: () => undefined, failure: () => undefined })
   return [...text.matchAll(/^# HELP (\S+) (.*)\n# TYPE \S+ (\S+)\n(.*)$/gm)].map(([, name = '', help = '', type = '', sample = '']) => ({
     name,
     type,

@@ -32,7 +32,7 @@ import { bornTwice, installedLongAgo, taughtWithoutMemory, watchdogOfBefore } fr
 import { quarantineWhileStopped, quarantineWithoutApi } from './quarantine-schedules.ts'
 import { aloneForLong, unfencedWithoutResync } from './storage-schedules.ts'
 import { type Edit, edit } from '../support/mutation.ts'
-import { keptMutations } from './regression-mutations.ts'
+import { regressionMutations } from './regression-mutations.ts'
 import { rareMutations } from './rare-mutations.ts'
 import { rememberedAs } from './remembered.ts'
 import { directedShared } from './directed-shared.ts'
@@ -62,7 +62,7 @@ export const directed: readonly DirectedMutation[] = [
   ...arrayMutations,
   ...datastoreMutations,
   ...runtimeMutations,
-  ...keptMutations,
+  ...regressionMutations,
   ...rareMutations,
   {
     name: 'without the API server, each attempt restarts the arbitration delay',

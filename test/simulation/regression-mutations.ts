@@ -16,7 +16,7 @@ const replayed = (name: string): Pick<DirectedMutation, 'schedule' | 'seeds'> =>
   schedule: (seed) => reordered(rememberedAs(name), seed),
 })
 
-export const keptMutations: readonly DirectedMutation[] = [
+export const regressionMutations: readonly DirectedMutation[] = [
   {
     name: 'an API server reads a datastore’s state from before its node’s fence',
     edits: [

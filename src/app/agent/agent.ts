@@ -10,7 +10,7 @@ import type { Durable, Effect, NoteCode, State } from '../../consensus/protocol/
 import { isStorageMessage } from '../../consensus/wire/storage-report.ts'
 import type { AgentMessage, Received } from '../../consensus/wire/transport.ts'
 import type { Datastore } from '../../domain/datastore/runtime/run-datastore.ts'
-import { mayVote } from '../../domain/datastore/runtime/voting.ts'
+import { waitsForInstanceNode } from '../../domain/datastore/runtime/voting.ts'
 import { stalledBy } from '../../domain/drbd/replicas/brake.ts'
 import type { Storage, StorageOptions } from '../../domain/drbd/runtime/storage.ts'
 import type { Env } from '../../domain/env.ts'
@@ -165,7 +165,8 @@ export class Agent<G extends AgentGuard = Guard> {
   /** This node is in sync only if both its volumes and its datastore instance are. */
   #onStorageEvidence(connected: readonly NodeId[], isCaughtUp: boolean, mayDiverge: boolean): void {
     const { state, feed, nowMs } = this.env
-    const isInSync = isCaughtUp && mayVote(this.datastore?.voting, this.#ports.instanceNodes, state(), nowMs())
+    const isInSync =
+      isCaughtUp && this.datastore?.voteWait() === undefined && !waitsForInstanceNode(state(), this.#ports.instanceNodes, nowMs())
     feed({ kind: 'storage', connected, isInSync, mayDiverge, stalledBy: stalledBy(state(), this.storage.facts, nowMs()) })
   }
 }

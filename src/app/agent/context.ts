@@ -3,8 +3,8 @@ import { readFileSync } from 'node:fs'
 import { bootId, nodeId } from '../../consensus/protocol/ids.ts'
 import type { Membership } from '../../consensus/protocol/membership.ts'
 import type { Self } from '../../consensus/protocol/state.ts'
-import { type KeyRing, openKeyRing } from '../../consensus/wire/keys.ts'
-import { createHttpWitness } from '../../consensus/witness/http-client.ts'
+import { KeyRing } from '../../consensus/wire/keys.ts'
+import { HttpWitness } from '../../consensus/witness/http-client.ts'
 import type { WitnessClient } from '../../consensus/witness/register.ts'
 import type { Configuration } from '../../domain/config/schema.ts'
 import type { Env } from '../../domain/env.ts'
@@ -61,7 +61,7 @@ export function createClient({ cluster, timings }: Configuration, { metrics, isO
 export const readBootId = ({ bootIdFile }: Configuration): Self['bootId'] => bootId(readFileSync(bootIdFile, 'utf8').trim())
 
 function openKeys({ keys: { file, previousFile }, stateDirectory }: Configuration, log: Log): KeyRing {
-  return openKeyRing(
+  return new KeyRing(
     { file, handOverFile: `${stateDirectory}/key-handover`, ...(previousFile === undefined ? {} : { previousFile }) },
     (problem) => log.error(problem),
   )
@@ -78,7 +78,7 @@ export async function createAgentContext(given: GivenResources, boot: Self['boot
   const addressFile = `${configuration.stateDirectory}/witness-address.json`
   const witness =
     configuration.witness.kind === 'http'
-      ? createHttpWitness({ ...configuration.witness, addressFile, reader: { node, incarnation } })
+      ? new HttpWitness({ ...configuration.witness, addressFile, reader: { node, incarnation } })
       : undefined
   const self = { node, room, incarnation, bootId: boot, addresses: advertised(configuration) }
   const operatorWork = new OperatorWork(await given.logFile.read())

@@ -104,8 +104,11 @@ export const mayOpenWatchdog = (context: WatchdogContext): boolean => !context.s
 export const mayStateWatchdog = (context: WatchdogContext): boolean => mayPetNow(context)
 
 /** Waits until a majority has acked the withdrawal of the watchdog. @returns whether it may be closed. */
-export async function awaitWithdrawal({ state, nowMs, sleep }: Pick<Env, 'state' | 'nowMs' | 'sleep'>, withinMs: number): Promise<boolean> {
-  const untilMs = nowMs() + withinMs
+export async function awaitWithdrawal(
+  { state, nowMs, sleep }: Pick<Env, 'state' | 'nowMs' | 'sleep'>,
+  timeoutMs: number,
+): Promise<boolean> {
+  const untilMs = nowMs() + timeoutMs
   while (nowMs() < untilMs && !mayCloseWatchdog(state())) await sleep(CLOSE_POLL_MS)
   return mayCloseWatchdog(state())
 }

@@ -1,6 +1,6 @@
 /** `roomfence agent`: creates the adapters, connects them to the protocol, and shuts down in order. */
 import type { BootId } from '../../consensus/protocol/ids.ts'
-import { startApiProbe } from '../../consensus/wire/api-probe.ts'
+import { ApiProbe } from '../../consensus/wire/api-probe.ts'
 import { KeyError } from '../../consensus/wire/keys.ts'
 import type { Environment } from '../../domain/config/environment.ts'
 import { ConfigurationError } from '../../domain/config/errors.ts'
@@ -13,7 +13,7 @@ import { DurableError } from '../../lib/disk/state-file.ts'
 import { CredentialsError } from '../../lib/kubernetes/credentials.ts'
 import { createLog } from '../../lib/observe/log.ts'
 import { createMetrics, describeAgent } from '../../lib/observe/metrics.ts'
-import { startObserveServer } from '../../lib/observe/server.ts'
+import { ObserveServer } from '../../lib/observe/server.ts'
 import { isoTime, nowMs, sleep, wallMs } from '../../lib/time/clock.ts'
 import { failingHere } from '../../report/conditions/catalogue.ts'
 import { bootGuardMismatch } from '../boot-guard/host-files.ts'
@@ -30,11 +30,11 @@ import { exitInOrder } from './lifecycle.ts'
 import { TICK_MS } from './loop.ts'
 import { NodeLookups } from './peers/node-lookups.ts'
 import { announceExit, runInertAgent } from './presence.ts'
-import { createFencesRead, placedVms, planReturn } from './queries/cluster-reads.ts'
+import { FenceReader, placedVms, planReturn } from './queries/cluster-reads.ts'
 import { httpStatus, readinessOf } from './queries/status.ts'
 import { Reporter } from './reporter.ts'
 import { type ControlOptions, controlSocket, handleRequest, startControl } from './requests/control.ts'
-import { type ConfigurationSource, rejectionText, trackConfiguration } from './state/configuration-source.ts'
+import { type ConfigurationSource, ConfigurationTracker, rejectionText } from './state/configuration-source.ts'
 import { lifeOnHost, type OpenState, takeState, takeStateOnHost } from './state/store.ts'
 import { createSubsystems, type Subsystems } from './subsystems.ts'
 
@@ -109,7 +109,7 @@ class AgentProcess {
     this.#context = context
     this.#parts = parts
     this.#shutdown = context.isOnHost ? undefined : new HostShutdown(env)
-    const probe = startApiProbe({
+    const probe = new ApiProbe({
       probe: (signal) => env.client.probe({ signal, timeoutMs: API_PROBE_TIMEOUT_MS }),
       everyMs: API_PROBE_EVERY_MS,
       timeoutMs: API_PROBE_TIMEOUT_MS,
@@ -132,7 +132,7 @@ class AgentProcess {
     const { configuration, source, self, log } = this.#context
     const { env, coordinator, storage, datastore, guard } = this.#parts
     const { rejection } = source
-    const observe = await startObserveServer({
+    const observe = await ObserveServer.start({
       host: configuration.observe.host,
       port: configuration.observe.port,
       metrics: () => this.#reporter.metrics(),
@@ -160,7 +160,7 @@ class AgentProcess {
     const { source, network } = this.#context
     const { agent, env, coordinator, bmcs } = this.#parts
     const lookups = new NodeLookups(env, network, coordinator.isActive)
-    const saveConfiguration = trackConfiguration(source, env.state, env.log)
+    const tracker = new ConfigurationTracker(source, env.state, env.log)
     const every = (intervalMs: number, task: () => void): void => {
       const timer = setInterval(task, intervalMs)
       env.signal.addEventListener('abort', () => clearInterval(timer))
@@ -170,8 +170,7 @@ class AgentProcess {
       this.#shutdown?.review()
     })
     every(REVIEW_MS, () => {
-      for (const part of [agent, bmcs, lookups, this.#reporter]) part.review()
-      saveConfiguration()
+      for (const part of [agent, bmcs, lookups, this.#reporter, tracker]) part.review()
       network.review(env.feed)
     })
     every(CONDITIONS_EVERY_MS, () => this.#reporter.reviewConditions())
@@ -188,7 +187,7 @@ class AgentProcess {
       '/check': async () => report.refresh().then(() => reporter.check()),
       '/watchdog-test': () => guard.watchdog.tested(),
       '/events': async () => logFile.read(),
-      '/fences': createFencesRead({ client, nowMs, signal }),
+      '/fences': new FenceReader({ client, nowMs, signal }).read,
       '/drill': async (room) => reporter.drill(room),
       '/report': async () => supportReport(env, logFile, reporter),
       '/rebalance': async () => planReturn(client, state(), configuration.cluster.roomLabel, signal),

@@ -17,7 +17,7 @@ import { PodVolumes } from '../../domain/drbd/runtime/pod-volumes.ts'
 import { StorageRuntime } from '../../domain/drbd/runtime/storage.ts'
 import type { Env } from '../../domain/env.ts'
 import { fenceId } from '../../domain/failover/fence/names.ts'
-import { createPowerSwitches, type PowerSwitches } from '../../domain/power/switches.ts'
+import { PowerSwitches } from '../../domain/power/switches.ts'
 import { isKubeError, isTransient } from '../../lib/kubernetes/errors.ts'
 import { nodeSubject } from '../../lib/kubernetes/events.ts'
 import { paths } from '../../lib/kubernetes/resources.ts'
@@ -82,8 +82,9 @@ export function createSubsystems(context: AgentContext): Subsystems {
     journal: journalOf(context, verdicts, () => agent.env.state()),
     instanceNodes: instanceNodesOf(configuration),
     openDatastore: (env) => createDatastore({ ...env, send, firstSequence: randomInt(2 ** 40) }),
-    openStorage: (env, events) =>
-      new StorageRuntime({
+    openStorage: (env, events) => {
+      const alarms = new AlarmEvents(env)
+      return new StorageRuntime({
         ...env,
         ...events,
         configuration: configuration.drbd,
@@ -94,15 +95,16 @@ export function createSubsystems(context: AgentContext): Subsystems {
         store: opened.replicaStore,
         kept: opened.kept,
         send,
-        onAlarm: createAlarmEvents(env),
+        onAlarm: (alarm) => alarms.write(alarm),
         onFailure: (command) => metrics.drbdFailures.inc({ command }),
         isDryRun: configuration.isDryRun,
-      }),
+      })
+    },
     openGuard: (env, peers) => (context.isOnHost ? guardOnHost(env) : new PodGuard(env, peers)),
   })
   const { env, storage, guard, coordinator, datastore } = agent
   const { state, feed } = env
-  const bmcs = createPowerSwitches({ ...env, plugins, onOrder: createPowerEvents(env) })
+  const bmcs = new PowerSwitches({ ...env, plugins, onOrder: createPowerEvents(env) })
   network.transport.onMessage((received) => {
     const { from, incarnation, path, atMs } = received
     if (!isCopied(state(), from, incarnation)) network.heardOnMs.set(`${from} ${path}`, atMs)
@@ -173,12 +175,19 @@ const RETRY_AFTER_MS = 10 * 60_000
 const reasons: Readonly<Record<Alarm['kind'], string>> = { 'path-cut': 'StoragePathCut', 'replica-skipped': 'ReplicaSkipped' }
 
 /** Writes one Event per kind and peer, because hundreds of alarms may occur at once. */
-function createAlarmEvents({ events, state, nowMs }: Env): (alarm: Alarm) => void {
-  const writtenAtMs = new Map<string, number>()
-  return ({ kind, peer, text }) => {
+class AlarmEvents {
+  readonly #env: Env
+  readonly #writtenAtMs = new Map<string, number>()
+
+  constructor(env: Env) {
+    this.#env = env
+  }
+
+  write({ kind, peer, text }: Alarm): void {
+    const { nowMs, events, state } = this.#env
     const key = `${kind} ${peer}`
-    if (nowMs() - (writtenAtMs.get(key) ?? -Infinity) < RETRY_AFTER_MS) return
-    writtenAtMs.set(key, nowMs())
+    if (nowMs() - (this.#writtenAtMs.get(key) ?? -Infinity) < RETRY_AFTER_MS) return
+    this.#writtenAtMs.set(key, nowMs())
     events.write({ subject: nodeSubject(state().self.node), type: 'Warning', reason: reasons[kind], action: 'Alarm', note: text })
   }
 }

@@ -9,11 +9,11 @@ import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node
 import { dirname, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import * as z from 'zod/mini'
-import { cgroupGrip } from '../../domain/containment/cgroup.ts'
-import { processGroupGrip } from '../../domain/containment/process-group.ts'
-import type { Grip } from '../../domain/containment/verification.ts'
-import { foldersOfPods, watchFolders } from '../../domain/containment/watch-folders.ts'
-import { readServing, type Workload, workloadFinder } from '../../domain/containment/workloads.ts'
+import { CgroupControl } from '../../domain/containment/cgroup.ts'
+import { ProcessGroupControl } from '../../domain/containment/process-group.ts'
+import type { ProcessControl } from '../../domain/containment/verification.ts'
+import { foldersOfPods, FolderWatch } from '../../domain/containment/watch-folders.ts'
+import { readServing, type Workload, WorkloadFinder } from '../../domain/containment/workloads.ts'
 import { decodeStateFile } from '../../lib/disk/state-file.ts'
 import { type BootGuardSettings, endHold, guardedBootFile, heldBootFile, isOfThisBoot, noteThisBoot } from './host-files.ts'
 
@@ -67,9 +67,9 @@ export async function runBootGuard({
   }
   // A release is valid for one boot.
   rmSync(releaseFile(stateDirectory), { force: true })
-  const pods = await heldPods(settings, isFirstStart)
-  const watch = watchFolders()
-  const asking = askOn(askAgent)
+  const pods = await HeldPods.open(settings, isFirstStart)
+  const watch = new FolderWatch()
+  const asking = new AgentProbe(askAgent)
   let vainProbes = 0
   const probing = setInterval(() => {
     void isNoAgentRunning(memberAddresses(stateDirectory)).then((isNone) => (vainProbes = isNone ? vainProbes + 1 : 0))
@@ -119,57 +119,83 @@ const askPod: (askAgent: BootGuardOptions['askAgent']) => Promise<AgentAnswer | 
 }
 
 /** Runs concurrently, so that a slow agent cannot delay the freezing of new pods. */
-function askOn(askAgent: BootGuardOptions['askAgent']): { readonly answer: () => AgentAnswer | undefined; readonly stop: () => void } {
-  let answer: AgentAnswer | undefined
-  const stopping = new AbortController()
-  const ask = async (): Promise<void> => {
-    while (!stopping.signal.aborted && answer === undefined) {
-      answer = await askPod(askAgent)
+class AgentProbe {
+  readonly #askAgent: BootGuardOptions['askAgent']
+  readonly #stopping = new AbortController()
+  #answer: AgentAnswer | undefined
+
+  constructor(askAgent: BootGuardOptions['askAgent']) {
+    this.#askAgent = askAgent
+    void this.#ask()
+  }
+
+  answer(): AgentAnswer | undefined {
+    return this.#answer
+  }
+
+  stop(): void {
+    this.#stopping.abort()
+  }
+
+  async #ask(): Promise<void> {
+    while (!this.#stopping.signal.aborted && this.#answer === undefined) {
+      this.#answer = await askPod(this.#askAgent)
       await sleep(ASK_EVERY_MS)
     }
   }
-  void ask()
-  return { answer: () => answer, stop: () => stopping.abort() }
 }
 
-interface HeldPods {
-  /** Freezes all workloads, and returns the newly held ones. */
-  readonly hold: () => Promise<readonly Workload[]>
-  readonly release: () => Promise<void>
-  readonly count: () => number
-}
-
-const gripOf = ({ form, cgroupRoot }: BootGuardSettings): Grip => (form === 'cgroup' ? cgroupGrip(cgroupRoot) : processGroupGrip())
+const controlOf = ({ form, cgroupRoot }: BootGuardSettings): ProcessControl =>
+  form === 'cgroup' ? new CgroupControl(cgroupRoot) : new ProcessGroupControl()
 
 /** Pods that already run are left alone: the guard was started on a running node, where the agent is responsible. */
-async function heldPods(settings: BootGuardSettings, isFirstStart: boolean): Promise<HeldPods> {
-  const grip = gripOf(settings)
-  const serving = new Set(await readServing(settings.stateDirectory))
-  const find = workloadFinder({ ...settings, isServing: (podUid) => serving.has(podUid) })
-  // The directory does not exist before the kubelet's first start.
-  const workloads = (): Promise<readonly Workload[]> => find().catch(() => [])
-  const held = new Map<string, Workload>()
-  await grip.survey()
-  const running = new Set<string>()
-  for (const workload of await workloads()) if ((await grip.whyNotGone(workload)) !== undefined) running.add(workload.podUid)
-  if (isFirstStart && running.size === 0) await noteThisBoot(heldBootFile(settings.stateDirectory))
-  return {
-    count: () => held.size,
-    hold: async () => {
-      const found = (await workloads()).filter(({ podUid }) => !running.has(podUid))
-      if (found.length > 0) await grip.survey()
-      // Freeze every time, because the kubelet may have recreated the cgroup.
-      for (const workload of found) await grip.pause(workload).catch(() => undefined)
-      const begun = found.filter(({ podUid }) => !held.has(podUid))
-      held.clear()
-      for (const workload of found) held.set(workload.podUid, workload)
-      return begun
-    },
-    release: async () => {
-      await endHold(settings.stateDirectory)
-      await grip.survey()
-      for (const workload of held.values()) await grip.resume(workload)
-    },
+class HeldPods {
+  readonly #stateDirectory: string
+  readonly #control: ProcessControl
+  readonly #finder: WorkloadFinder
+  readonly #running = new Set<string>()
+  readonly #held = new Map<string, Workload>()
+
+  private constructor(settings: BootGuardSettings, serving: ReadonlySet<string>) {
+    this.#stateDirectory = settings.stateDirectory
+    this.#control = controlOf(settings)
+    this.#finder = new WorkloadFinder({ ...settings, isServing: (podUid) => serving.has(podUid) })
+  }
+
+  static async open(settings: BootGuardSettings, isFirstStart: boolean): Promise<HeldPods> {
+    const pods = new HeldPods(settings, new Set(await readServing(settings.stateDirectory)))
+    await pods.#control.survey()
+    for (const workload of await pods.#workloads())
+      if ((await pods.#control.whyNotGone(workload)) !== undefined) pods.#running.add(workload.podUid)
+    if (isFirstStart && pods.#running.size === 0) await noteThisBoot(heldBootFile(settings.stateDirectory))
+    return pods
+  }
+
+  count(): number {
+    return this.#held.size
+  }
+
+  /** Freezes all workloads, and returns the newly held ones. */
+  async hold(): Promise<readonly Workload[]> {
+    const found = (await this.#workloads()).filter(({ podUid }) => !this.#running.has(podUid))
+    if (found.length > 0) await this.#control.survey()
+    // Freeze every time, because the kubelet may have recreated the cgroup.
+    for (const workload of found) await this.#control.pause(workload).catch(() => undefined)
+    const begun = found.filter(({ podUid }) => !this.#held.has(podUid))
+    this.#held.clear()
+    for (const workload of found) this.#held.set(workload.podUid, workload)
+    return begun
+  }
+
+  async release(): Promise<void> {
+    await endHold(this.#stateDirectory)
+    await this.#control.survey()
+    for (const workload of this.#held.values()) await this.#control.resume(workload)
+  }
+
+  /** The directory does not exist before the kubelet's first start. */
+  #workloads(): Promise<readonly Workload[]> {
+    return this.#finder.find().catch(() => [])
   }
 }
 

@@ -1,7 +1,7 @@
 /** `roomfence init` and `roomfence create-key` from the command line. */
 import pRetry from 'p-retry'
 import { incarnation, nodeId } from '../../consensus/protocol/ids.ts'
-import { createHttpWitness } from '../../consensus/witness/http-client.ts'
+import { HttpWitness } from '../../consensus/witness/http-client.ts'
 import { loadConfiguration } from '../../domain/config/load.ts'
 import { createKubeClient, type KubeClient } from '../../lib/kubernetes/client.ts'
 import { kubeconfigCredentials, serviceAccountCredentials } from '../../lib/kubernetes/credentials.ts'
@@ -27,7 +27,7 @@ export async function runInit({ config, preferredRoom, nodes, accept, by = '', w
   const client = createKubeClient({ credentials: kubeconfig === '' ? serviceAccountCredentials() : kubeconfigCredentials(kubeconfig) })
   const witness =
     configuration.witness.kind === 'http'
-      ? createHttpWitness({ ...configuration.witness, reader: { node: nodeId(configuration.node), incarnation: incarnation('init') } })
+      ? new HttpWitness({ ...configuration.witness, reader: { node: nodeId(configuration.node), incarnation: incarnation('init') } })
       : undefined
   try {
     const options = {

@@ -2,7 +2,7 @@
 import { setTimeout } from 'node:timers/promises'
 import { loadConfiguration } from '../../domain/config/load.ts'
 import { feedText } from '../../domain/config/power-schema.ts'
-import { createFeed, mappingDigest, testMapping } from '../../domain/power/fence-agent.ts'
+import { AgentFeed, mappingDigest, testMapping } from '../../domain/power/fence-agent.ts'
 import type { AgentStatus } from '../agent/queries/status.ts'
 import { readAgent } from '../agent/requests/client.ts'
 import { printLine } from './options.ts'
@@ -37,13 +37,13 @@ export async function runPowerTest({ config, node, by, wait, yes }: PowerTestArg
   process.stdout.on('error', () => interrupted.abort())
   await testMapping({
     node,
-    feeds: feeds.map((feed) => createFeed(feed, power.secretDirectory)),
+    feeds: feeds.map((feed) => new AgentFeed(feed, power.secretDirectory)),
     heard: async () => {
       const { peers } = await status()
       return new Map(peers.flatMap((one) => (one.heardSecondsAgo < SILENT_SECONDS && one.bootId !== null ? [[one.node, one.bootId]] : [])))
     },
-    offWithinMs: timings.apiCallMs,
-    bootWithinMs: wait * 1000,
+    offTimeoutMs: timings.apiCallMs,
+    bootTimeoutMs: wait * 1000,
     sleep: async (ms) => setTimeout(ms, undefined, { signal: interrupted.signal }),
     print: printLine,
   })

@@ -11,11 +11,11 @@ interface Service {
 
 async function startWitness(config: string): Promise<Service> {
   const { loadWitnessConfiguration } = await import('../../domain/config/load.ts')
-  const { runWitness } = await import('../../consensus/witness/server.ts')
+  const { WitnessServer } = await import('../../consensus/witness/server.ts')
   const { createLog } = await import('../../lib/observe/log.ts')
   const { notifySystemd } = await import('./notify-systemd.ts')
   const configuration = loadWitnessConfiguration(config, process.env)
-  const witness = await runWitness(configuration, createLog(configuration.log.level, 'witness'))
+  const witness = await WitnessServer.start(configuration, createLog(configuration.log.level, 'witness'))
   notifySystemd('the unit is stopped at its time limit')
   return witness
 }

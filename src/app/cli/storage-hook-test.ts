@@ -1,6 +1,6 @@
 /** `roomfence storage-hook-test`: tests a storage hook. */
 import { resolve } from 'node:path'
-import { askHookWithin, type HookLimits, type StorageQuestion, tryHook } from '../../domain/storage/hook.ts'
+import { hookCaller, type HookLimits, type StorageQuestion, tryHook } from '../../domain/storage/hook.ts'
 
 /** @returns the exit code */
 export async function tryStorageHook(
@@ -8,7 +8,7 @@ export async function tryStorageHook(
   volume: Pick<StorageQuestion, 'driver' | 'handle'>,
   limits: HookLimits,
 ): Promise<number> {
-  const trials = await tryHook(hook.includes('://') ? hook : resolve(hook), volume, askHookWithin(limits))
+  const trials = await tryHook(hook.includes('://') ? hook : resolve(hook), volume, hookCaller(limits))
   for (const { claim, isRight, seen } of trials) process.stdout.write(`${isRight ? '√' : '×'} ${claim}\n    ${seen}\n`)
   return trials.every(({ isRight }) => isRight) ? 0 : 1
 }

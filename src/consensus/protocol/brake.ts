@@ -33,12 +33,12 @@ export function brakedBy(next: Membership, silent: readonly NodeId[], share: num
 }
 
 /** Splits the silent nodes into those within the share and the rest, by name. The rest then cannot block another fence. */
-export function withinBrake(
+export function applyBrake(
   now: Membership,
   { nodes: silent, rooms }: Suspects,
   share: number,
 ): { readonly nodes: readonly NodeId[]; readonly leftOut: readonly NodeId[] } {
-  const isWithin = (node: NodeId): boolean => {
+  const isAllowed = (node: NodeId): boolean => {
     const room = memberOf(now, node)?.room
     if (room === undefined || rooms.includes(room)) return true
     const members = countedIn(now, room)
@@ -46,7 +46,7 @@ export function withinBrake(
     const place = members.filter((member) => silent.includes(member.node)).findIndex((member) => member.node === node)
     return fenced + place + 1 <= share * members.length
   }
-  return { nodes: silent.filter(isWithin), leftOut: silent.filter((node) => !isWithin(node)) }
+  return { nodes: silent.filter(isAllowed), leftOut: silent.filter((node) => !isAllowed(node)) }
 }
 
 /** From format 3 on, a node beyond the brake may be fenced so that other nodes' volumes thaw. The brake then holds its workloads instead. */

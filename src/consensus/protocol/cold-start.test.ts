@@ -5,7 +5,7 @@ import { isWaitingForRooms, isInformed } from './cold-start.ts'
 import { suspects } from './contact.ts'
 import { waitingFences } from './fence-proposal.ts'
 import { hasMajority, hasPermit } from './running.ts'
-import { defaultTimings, fenceWithinMs } from './timings.ts'
+import { defaultTimings, maxFenceMs } from './timings.ts'
 
 const GRACE_MS = defaultTimings.bootGraceMs
 
@@ -62,7 +62,7 @@ describe('the first permit of a boot', () => {
   it('stops waiting after the grace period plus a fence, or if a peer has heard the other rooms', () => {
     const made = booted(5_000, { a2: Infinity })
     expect(isWaitingForRooms(made.state, GRACE_MS)).toBe(true)
-    expect(isWaitingForRooms(made.state, GRACE_MS + fenceWithinMs(defaultTimings))).toBe(false)
+    expect(isWaitingForRooms(made.state, GRACE_MS + maxFenceMs(defaultTimings))).toBe(false)
     expect(isInformed(booted(5_000, { a2: Infinity }, true).state, 5_000)).toBe(true)
   })
 

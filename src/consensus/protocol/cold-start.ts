@@ -3,7 +3,7 @@ import { contactOf, lastLifeMs } from './contact.ts'
 import type { Room } from './ids.ts'
 import { memberOf, type Membership } from './membership.ts'
 import type { State } from './state.ts'
-import { fenceWithinMs } from './timings.ts'
+import { maxFenceMs } from './timings.ts'
 
 /** Other voting rooms from which this process has heard no node. */
 export function unheardRooms(state: State, { members }: Membership): readonly Room[] {
@@ -19,7 +19,7 @@ export function unheardRooms(state: State, { members }: Membership): readonly Ro
 export function isInformed(state: State, nowMs: number): boolean {
   const { membership } = state.durable
   if (!membership) return false
-  if (nowMs - state.process.bootedAtMs >= state.timings.bootGraceMs + fenceWithinMs(state.timings)) return true
+  if (nowMs - state.process.bootedAtMs >= state.timings.bootGraceMs + maxFenceMs(state.timings)) return true
   if (unheardRooms(state, membership).length === 0) return true
   for (const [node, { statement, epoch, incarnation, heardAtMs }] of state.process.contacts) {
     if (statement?.isInformed !== true || epoch !== membership.epoch || nowMs - heardAtMs > state.timings.detectMs) continue

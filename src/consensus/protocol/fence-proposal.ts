@@ -1,5 +1,5 @@
 /** Chooses the fence to propose, and explains why silent nodes are not fenced (docs/runbook.md, "Silent nodes are not fenced"). */
-import { holdsWorkloads, whereOff, withinBrake } from './brake.ts'
+import { holdsWorkloads, whereOff, applyBrake } from './brake.ts'
 import { isWaitingForRooms, unheardRooms } from './cold-start.ts'
 import { isConsenting } from './consent.ts'
 import { contactOf, isAwaited, isHeard, isSparedByLease, lastLifeMs, signOfLife, silentForMs, suspects, type Suspects } from './contact.ts'
@@ -10,7 +10,7 @@ import type { Advice } from '../../lib/problem.ts'
 import { hasMajority } from './running.ts'
 import { timeoutFactor } from './slow-saves.ts'
 import { isFresh, type State } from './state.ts'
-import { fenceWithinMs } from './timings.ts'
+import { maxFenceMs } from './timings.ts'
 
 /** Fences consenting and lost nodes in one epoch, because the votes of the former may be needed to fence the latter. */
 export function fenceProposal(state: State, now: Membership, silent: Suspects, nowMs: number): Membership | undefined {
@@ -58,7 +58,7 @@ function lostNodes(state: State, now: Membership, silent: Suspects, nowMs: numbe
 
 /** The silent nodes within the brake. Once those are fenced, also the nodes beyond it that stall a volume here. */
 function fenceable({ brakes, process }: State, now: Membership, silent: Suspects): readonly NodeId[] {
-  const { nodes, leftOut } = withinBrake(now, silent, brakes.maxFencedShareOfRoom)
+  const { nodes, leftOut } = applyBrake(now, silent, brakes.maxFencedShareOfRoom)
   return nodes.length > 0 || !holdsWorkloads(now) ? nodes : leftOut.filter((node) => process.stalledBy.includes(node))
 }
 
@@ -98,7 +98,7 @@ function whyStuck(state: State, nowMs: number): string | undefined {
   if (nowMs - state.process.slowSaveAtMs < timings.detectMs) return undefined
   if (!epoch.isInstalled && nowMs - epoch.learnedAtMs >= timings.detectMs)
     return `too few are known to have learned epoch ${now}, and none may follow it before`
-  return nowMs - halfChosenSinceMs(state) >= timeoutFactor(state) * timings.lingerMs + fenceWithinMs(timings)
+  return nowMs - halfChosenSinceMs(state) >= timeoutFactor(state) * timings.lingerMs + maxFenceMs(timings)
     ? `epoch ${now + 1} was begun with them, and can be neither chosen nor ruled out without them`
     : undefined
 }
@@ -138,7 +138,7 @@ export function waitingFences(state: State, now: Membership, nowMs: number, sile
   // A node that sends but does not receive is named only if no other node is missing.
   const lost = silent.nodes.filter((node) => !isHeard(state, node, nowMs))
   const unfollowed = stuck === undefined ? [] : lost.length > 0 ? lost : silent.nodes
-  const leftOut = unfollowed.length > 0 ? [] : withinBrake(now, silent, state.brakes.maxFencedShareOfRoom).leftOut
+  const leftOut = unfollowed.length > 0 ? [] : applyBrake(now, silent, state.brakes.maxFencedShareOfRoom).leftOut
   return [
     ...waiting(unfollowed, `${stuck}: it goes on when they are heard`, whereOff(unfollowed)),
     ...waiting(

@@ -112,7 +112,7 @@ export const hostSilenceMs = ({ detectHostMs = Infinity, detectNodeMs, permitMs 
   Math.min(detectNodeMs, Math.max(detectHostMs, permitMs))
 
 /** The time from a room's first silence to its fence, if nothing interferes. */
-export const fenceWithinMs = ({ detectMs, arbitrationDelayMs, attemptMs }: Timings): number => detectMs + arbitrationDelayMs + attemptMs
+export const maxFenceMs = ({ detectMs, arbitrationDelayMs, attemptMs }: Timings): number => detectMs + arbitrationDelayMs + attemptMs
 
 /**
  * The time after a permit's last renewal by which its API calls have ended, on another node's clock. It covers the permit, a call that is

@@ -18,7 +18,7 @@ import {
 } from './membership.ts'
 import { openOrder, orderJustOver } from './power-orders.ts'
 import type { State } from './state.ts'
-import { fenceWithinMs } from './timings.ts'
+import { maxFenceMs } from './timings.ts'
 
 /** @returns why this voter refuses, or undefined. Positive evidence of life always vetoes; unknown is never read as dead. */
 export function vetoOf(state: State, now: Membership, next: Membership, nowMs: number): string | undefined {
@@ -84,7 +84,7 @@ function stagedVeto(state: State, now: Membership, next: Membership, nowMs: numb
     node === state.self.node ? 0 : nowMs - Math.max(lastLifeMs(contactOf(state, node)), process.awakeSinceMs)
   const falling = remaining.find(({ nodes }) => {
     const silences = nodes.map(({ node }) => silentMs(node))
-    return Math.min(...silences) > 2 * timings.heartbeatMs && Math.max(...silences) <= fenceWithinMs(timings)
+    return Math.min(...silences) > 2 * timings.heartbeatMs && Math.max(...silences) <= maxFenceMs(timings)
   })
   return falling && `room ${falling.room} is falling silent: if it is lost, it is fenced first, and whole`
 }

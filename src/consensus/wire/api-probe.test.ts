@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, test, vi } from 'vitest'
-import { type ApiProbe, type ApiReachability, startApiProbe } from './api-probe.ts'
+import { ApiProbe, type ApiReachability } from './api-probe.ts'
 
 const running: ApiProbe[] = []
 afterEach(() => {
@@ -11,7 +11,7 @@ describe('the API server’s reachability', () => {
     let answer: () => Promise<void> = () => Promise.resolve()
     const changes: (boolean | undefined)[] = []
     const onChange = ({ isReachable }: ApiReachability) => changes.push(isReachable)
-    const probe = startApiProbe({ probe: () => answer(), everyMs: 5, timeoutMs: 50, onChange })
+    const probe = new ApiProbe({ probe: () => answer(), everyMs: 5, timeoutMs: 50, onChange })
     running.push(probe)
     expect(probe.current()).toEqual({ isReachable: undefined, failure: '' })
     await vi.waitFor(() => expect(changes).toEqual([true]), { timeout: 20_000 })
@@ -24,7 +24,7 @@ describe('the API server’s reachability', () => {
 
   test('is no longer probed after a stop', async () => {
     let calls = 0
-    const probe = startApiProbe({
+    const probe = new ApiProbe({
       probe: () => {
         calls += 1
         return Promise.resolve()

@@ -8,11 +8,6 @@ export interface ApiReachability {
   readonly failure: string
 }
 
-export interface ApiProbe {
-  current(): ApiReachability
-  stop(): void
-}
-
 export interface ApiProbeOptions {
   /** One cheap call (`/readyz`); rejects when the API server did not answer or said that it is not ready. */
   readonly probe: (signal: AbortSignal) => Promise<void>
@@ -22,13 +17,29 @@ export interface ApiProbeOptions {
 }
 
 /** One probe at a time, the next `everyMs` after the one before ended. */
-export function startApiProbe({ probe, everyMs, timeoutMs, onChange }: ApiProbeOptions): ApiProbe {
-  let reachability: ApiReachability = { isReachable: undefined, failure: '' }
-  let timer: NodeJS.Timeout | undefined
-  const stopping = new AbortController()
+export class ApiProbe {
+  readonly #options: ApiProbeOptions
+  readonly #stopping = new AbortController()
+  #reachability: ApiReachability = { isReachable: undefined, failure: '' }
+  #timer: NodeJS.Timeout | undefined
 
-  async function failureOfOneProbe(): Promise<string | undefined> {
-    const signal = AbortSignal.any([stopping.signal, AbortSignal.timeout(timeoutMs)])
+  constructor(options: ApiProbeOptions) {
+    this.#options = options
+    void this.#loop()
+  }
+
+  current(): ApiReachability {
+    return this.#reachability
+  }
+
+  stop(): void {
+    this.#stopping.abort()
+    clearTimeout(this.#timer)
+  }
+
+  async #failureOfOneProbe(): Promise<string | undefined> {
+    const { timeoutMs, probe } = this.#options
+    const signal = AbortSignal.any([this.#stopping.signal, AbortSignal.timeout(timeoutMs)])
     const aborted = new Promise<never>((_, reject) => {
       signal.addEventListener('abort', () => reject(new Error(`no answer within ${timeoutMs} ms`)), { once: true })
     })
@@ -41,22 +52,13 @@ export function startApiProbe({ probe, everyMs, timeoutMs, onChange }: ApiProbeO
     }
   }
 
-  async function loop(): Promise<void> {
-    const failure = await failureOfOneProbe()
-    if (stopping.signal.aborted) return
-    const before = reachability
-    reachability = { isReachable: failure === undefined, failure: failure ?? '' }
-    if (before.isReachable !== reachability.isReachable) onChange?.(reachability)
-    timer = setTimeout(() => void loop(), everyMs)
-    timer.unref()
-  }
-  void loop()
-
-  return {
-    current: () => reachability,
-    stop() {
-      stopping.abort()
-      clearTimeout(timer)
-    },
+  async #loop(): Promise<void> {
+    const failure = await this.#failureOfOneProbe()
+    if (this.#stopping.signal.aborted) return
+    const before = this.#reachability
+    this.#reachability = { isReachable: failure === undefined, failure: failure ?? '' }
+    if (before.isReachable !== this.#reachability.isReachable) this.#options.onChange?.(this.#reachability)
+    this.#timer = setTimeout(() => void this.#loop(), this.#options.everyMs)
+    this.#timer.unref()
   }
 }

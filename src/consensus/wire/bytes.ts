@@ -8,79 +8,65 @@ export class MalformedBytes extends Error {
 /** 47 bits: what six bytes hold with a sign. */
 const MAX_COUNT = 2 ** 47 - 1
 
-export interface ByteWriter {
-  byte(value: number): void
-  short(value: number): void
-  /** A whole number within 47 bits, sign included. */
-  count(value: number): void
-  real(value: number): void
-  /** At most 255 bytes of UTF-8. */
-  text(value: string): void
-  raw(value: Uint8Array): void
-  bytes(): Buffer
-}
-
 /** Large enough for a heartbeat and most other payloads. */
 const FIRST_SIZE = 256
 
-export function writer(): ByteWriter {
-  let buffer = Buffer.allocUnsafe(FIRST_SIZE)
-  let end = 0
+export class ByteWriter {
+  #buffer = Buffer.allocUnsafe(FIRST_SIZE)
+  #end = 0
+
+  byte(value: number): void {
+    const at = this.#next(1)
+    this.#buffer.writeUInt8(value, at)
+  }
+
+  short(value: number): void {
+    const at = this.#next(2)
+    this.#buffer.writeUInt16BE(value, at)
+  }
+
+  /** A whole number within 47 bits, sign included. */
+  count(value: number): void {
+    if (!Number.isSafeInteger(value) || Math.abs(value) > MAX_COUNT) throw new MalformedBytes(`no count: ${value}`)
+    const at = this.#next(6)
+    this.#buffer.writeIntBE(value, at, 6)
+  }
+
+  real(value: number): void {
+    if (!Number.isFinite(value)) throw new MalformedBytes(`no real number: ${value}`)
+    const at = this.#next(8)
+    this.#buffer.writeDoubleBE(value, at)
+  }
+
+  /** At most 255 bytes of UTF-8. */
+  text(value: string): void {
+    const size = Buffer.byteLength(value)
+    if (size > 255) throw new MalformedBytes(`a text of ${size} bytes`)
+    this.byte(size)
+    const at = this.#next(size)
+    this.#buffer.write(value, at)
+  }
+
+  raw(value: Uint8Array): void {
+    const at = this.#next(value.length)
+    this.#buffer.set(value, at)
+  }
+
+  bytes(): Buffer {
+    return this.#buffer.subarray(0, this.#end)
+  }
+
   /** Reserves `size` bytes, which the caller must fill. @returns their offset */
-  const next = (size: number): number => {
-    const at = end
-    end += size
-    if (end > buffer.length) {
-      const larger = Buffer.allocUnsafe(Math.max(end, 2 * buffer.length))
-      larger.set(buffer.subarray(0, at))
-      buffer = larger
+  #next(size: number): number {
+    const at = this.#end
+    this.#end += size
+    if (this.#end > this.#buffer.length) {
+      const larger = Buffer.allocUnsafe(Math.max(this.#end, 2 * this.#buffer.length))
+      larger.set(this.#buffer.subarray(0, at))
+      this.#buffer = larger
     }
     return at
   }
-  const byte = (value: number): void => {
-    const at = next(1)
-    buffer.writeUInt8(value, at)
-  }
-  return {
-    byte,
-    short: (value) => {
-      const at = next(2)
-      buffer.writeUInt16BE(value, at)
-    },
-    count: (value) => {
-      if (!Number.isSafeInteger(value) || Math.abs(value) > MAX_COUNT) throw new MalformedBytes(`no count: ${value}`)
-      const at = next(6)
-      buffer.writeIntBE(value, at, 6)
-    },
-    real: (value) => {
-      if (!Number.isFinite(value)) throw new MalformedBytes(`no real number: ${value}`)
-      const at = next(8)
-      buffer.writeDoubleBE(value, at)
-    },
-    text: (value) => {
-      const size = Buffer.byteLength(value)
-      if (size > 255) throw new MalformedBytes(`a text of ${size} bytes`)
-      byte(size)
-      const at = next(size)
-      buffer.write(value, at)
-    },
-    raw: (value) => {
-      const at = next(value.length)
-      buffer.set(value, at)
-    },
-    bytes: () => buffer.subarray(0, end),
-  }
-}
-
-export interface ByteReader {
-  byte(): number
-  short(): number
-  count(): number
-  real(): number
-  text(): string
-  raw(size: number): Buffer
-  rest(): Buffer
-  isAtEnd(): boolean
 }
 
 const strictUtf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
@@ -96,28 +82,52 @@ export function decodedUtf8(bytes: Buffer, from = 0, to = bytes.length): string 
   }
 }
 
-export function reader(bytes: Buffer): ByteReader {
-  let at = 0
-  /** Consumes `size` bytes. @returns their offset */
-  const next = (size: number): number => {
-    if (at + size > bytes.length) throw new MalformedBytes('too short')
-    at += size
-    return at - size
+export class ByteReader {
+  readonly #bytes: Buffer
+  #at = 0
+
+  constructor(bytes: Buffer) {
+    this.#bytes = bytes
   }
-  const byte = (): number => bytes.readUInt8(next(1))
-  const raw = (size: number): Buffer => bytes.subarray(next(size), at)
-  return {
-    byte,
-    short: () => bytes.readUInt16BE(next(2)),
-    count: () => bytes.readIntBE(next(6), 6),
-    real: () => {
-      const value = bytes.readDoubleBE(next(8))
-      if (!Number.isFinite(value)) throw new MalformedBytes('no finite number')
-      return value
-    },
-    text: () => decodedUtf8(bytes, next(byte()), at),
-    raw,
-    rest: () => raw(bytes.length - at),
-    isAtEnd: () => at === bytes.length,
+
+  byte(): number {
+    return this.#bytes.readUInt8(this.#next(1))
+  }
+
+  short(): number {
+    return this.#bytes.readUInt16BE(this.#next(2))
+  }
+
+  count(): number {
+    return this.#bytes.readIntBE(this.#next(6), 6)
+  }
+
+  real(): number {
+    const value = this.#bytes.readDoubleBE(this.#next(8))
+    if (!Number.isFinite(value)) throw new MalformedBytes('no finite number')
+    return value
+  }
+
+  text(): string {
+    return decodedUtf8(this.#bytes, this.#next(this.byte()), this.#at)
+  }
+
+  raw(size: number): Buffer {
+    return this.#bytes.subarray(this.#next(size), this.#at)
+  }
+
+  rest(): Buffer {
+    return this.raw(this.#bytes.length - this.#at)
+  }
+
+  isAtEnd(): boolean {
+    return this.#at === this.#bytes.length
+  }
+
+  /** Consumes `size` bytes. @returns their offset */
+  #next(size: number): number {
+    if (this.#at + size > this.#bytes.length) throw new MalformedBytes('too short')
+    this.#at += size
+    return this.#at - size
   }
 }

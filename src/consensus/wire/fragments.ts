@@ -48,29 +48,24 @@ export interface Joined {
 /** Per sender. Allows for one late message and those that overtook it. */
 const MAX_UNFINISHED = 4
 
-export interface Joiner {
-  /** Adds a verified piece. Returns the payload when it is complete. */
-  readonly add: (from: NodeId, life: string, piece: Piece, atMs: number) => Joined | undefined
-}
+export class Joiner {
+  readonly #unfinished = new Map<NodeId, Unfinished[]>()
 
-export function createJoiner(): Joiner {
-  const unfinished = new Map<NodeId, Unfinished[]>()
-  return {
-    add: (from, life, { id, index, count, bytes }, atMs) => {
-      const ofSender = (unfinished.get(from) ?? []).filter((one) => one.life === life)
-      let whole = ofSender.find((one) => one.id === id && one.pieces.length === count)
-      if (!whole) {
-        whole = { life, id, pieces: Array.from({ length: count }), sinceMs: atMs, missing: count }
-        ofSender.push(whole)
-      }
-      if (whole.pieces[index] === undefined) {
-        whole.pieces[index] = bytes
-        whole.missing -= 1
-      }
-      const isWhole = whole.missing === 0
-      unfinished.set(from, isWhole ? ofSender.filter((one) => one !== whole) : ofSender.slice(-MAX_UNFINISHED))
-      if (!isWhole) return undefined
-      return { payload: Buffer.concat(whole.pieces.filter((part) => part !== undefined)), sinceMs: whole.sinceMs }
-    },
+  /** Adds a verified piece. Returns the payload when it is complete. */
+  add(from: NodeId, life: string, { id, index, count, bytes }: Piece, atMs: number): Joined | undefined {
+    const ofSender = (this.#unfinished.get(from) ?? []).filter((one) => one.life === life)
+    let whole = ofSender.find((one) => one.id === id && one.pieces.length === count)
+    if (!whole) {
+      whole = { life, id, pieces: Array.from({ length: count }), sinceMs: atMs, missing: count }
+      ofSender.push(whole)
+    }
+    if (whole.pieces[index] === undefined) {
+      whole.pieces[index] = bytes
+      whole.missing -= 1
+    }
+    const isWhole = whole.missing === 0
+    this.#unfinished.set(from, isWhole ? ofSender.filter((one) => one !== whole) : ofSender.slice(-MAX_UNFINISHED))
+    if (!isWhole) return undefined
+    return { payload: Buffer.concat(whole.pieces.filter((part) => part !== undefined)), sinceMs: whole.sinceMs }
   }
 }

@@ -2,7 +2,7 @@ import { chmodSync, mkdtempSync, rmSync, unlinkSync, writeFileSync } from 'node:
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
-import { KeyError, type KeyRing, openKeyRing, readKey } from './keys.ts'
+import { KeyError, KeyRing, readKey } from './keys.ts'
 
 let folder = ''
 let ring: KeyRing | undefined
@@ -51,22 +51,22 @@ describe('a key file', () => {
 
 describe('a key ring', () => {
   test('signs with the current key and accepts the previous one', () => {
-    ring = openKeyRing({ file: put('k', NEW), previousFile: put('p', OLD) }, () => undefined)
+    ring = new KeyRing({ file: put('k', NEW), previousFile: put('p', OLD) }, () => undefined)
     expect(ring.current().id).toBe(readKey(put('x', NEW)).id)
     expect(ring.accepted().length).toBe(2)
   })
 
   test('accepts only the current key if the previous one is missing or empty', () => {
-    ring = openKeyRing({ file: put('k', NEW), previousFile: join(folder, 'none') }, () => undefined)
+    ring = new KeyRing({ file: put('k', NEW), previousFile: join(folder, 'none') }, () => undefined)
     expect(ring.accepted().length).toBe(1)
     ring.stop()
-    ring = openKeyRing({ file: put('k', NEW), previousFile: put('p', '') }, () => undefined)
+    ring = new KeyRing({ file: put('k', NEW), previousFile: put('p', '') }, () => undefined)
     expect(ring.accepted().length).toBe(1)
   })
 
   test('accepts a replaced key until shortly after all members have used the new one', () => {
     let nowMs = 0
-    ring = openKeyRing(
+    ring = new KeyRing(
       { file: put('k', OLD) },
       () => undefined,
       () => nowMs,
@@ -88,7 +88,7 @@ describe('a key ring', () => {
 
   test('keeps its keys and reports the problem if the files cannot be read', () => {
     const problems: string[] = []
-    ring = openKeyRing({ file: put('k', NEW), previousFile: put('p', OLD) }, (problem) => problems.push(problem))
+    ring = new KeyRing({ file: put('k', NEW), previousFile: put('p', OLD) }, (problem) => problems.push(problem))
     const before = ring.accepted().map(({ id }) => id)
     unlinkSync(join(folder, 'k'))
     put('p', 'short')

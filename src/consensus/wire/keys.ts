@@ -54,22 +54,6 @@ export function readKey(file: string): Key {
   return keyOf(bytes)
 }
 
-export interface KeyRing {
-  /** The key that signs packets to `peer`. Without a peer, the newest key. */
-  current(peer?: string): Key
-  /** All keys that verify a packet, the newest first. */
-  accepted(): readonly Key[]
-  /** Records that an authentic packet of `peer` was signed with this key. */
-  onUsed(peer: string, keyId: number): void
-  /** Retires the old keys if all these members have used the newest one. Returns those that have not. */
-  settle(members: readonly string[]): readonly string[]
-  /** Leaves the key that all members know to the next agent, which may start with a Secret that they do not have yet. */
-  handOver(): void
-  /** Reads the files again. A file that cannot be read is reported, and changes nothing. */
-  reload(): void
-  stop(): void
-}
-
 export interface KeyFiles {
   readonly file: string
   readonly previousFile?: string
@@ -106,52 +90,94 @@ function saveForSuccessor({ handOverFile }: KeyFiles, key: Key | undefined): voi
  * @param onProblem is told why a key file cannot be used; the text never contains a key.
  * @throws KeyError if the current key cannot be read at start.
  */
-export function openKeyRing(files: KeyFiles, onProblem: OnProblem, clock: () => number = () => performance.now()): KeyRing {
-  let newest = readKey(files.file)
-  let previous = attempt(() => optionalKey(files.previousFile), [], onProblem)
+export class KeyRing {
+  readonly #files: KeyFiles
+  readonly #onProblem: OnProblem
+  readonly #clock: () => number
+  readonly #usedBy = new Map<string, number>()
+  readonly #timer: NodeJS.Timeout
+  #newest: Key
+  #previous: readonly Key[]
   /** Keys that some member may still need, the oldest first. */
-  let old = attempt(() => optionalKey(files.handOverFile), [], onProblem).filter(({ id }) => id !== newest.id)
-  let retired: readonly { readonly key: Key; readonly untilMs: number }[] = []
-  let stamp = stampOf(files)
-  const usedBy = new Map<string, number>()
-  const retire = (keys: readonly Key[]): void => {
-    retired = [...retired.filter(({ untilMs }) => untilMs > clock()), ...keys.map((key) => ({ key, untilMs: clock() + GRACE_MS }))]
+  #old: Key[]
+  #retired: readonly { readonly key: Key; readonly untilMs: number }[] = []
+  #stamp: string
+
+  constructor(files: KeyFiles, onProblem: OnProblem, clock: () => number = () => performance.now()) {
+    this.#files = files
+    this.#onProblem = onProblem
+    this.#clock = clock
+    this.#newest = readKey(files.file)
+    this.#previous = attempt(() => optionalKey(files.previousFile), [], onProblem)
+    this.#old = attempt(() => optionalKey(files.handOverFile), [], onProblem).filter(({ id }) => id !== this.#newest.id)
+    this.#stamp = stampOf(files)
+    this.#save()
+    this.#timer = setInterval(() => {
+      if (stampOf(files) !== this.#stamp) this.reload()
+    }, POLL_MS)
+    this.#timer.unref()
   }
-  const save = (key = old[0]): void => attempt(() => saveForSuccessor(files, key), undefined, onProblem)
-  save()
-  const reload = (): void => {
-    const before = { newest, previous }
-    stamp = stampOf(files)
-    newest = attempt(() => readKey(files.file), newest, onProblem)
-    previous = attempt(() => optionalKey(files.previousFile), previous, onProblem)
-    old = [...old, before.newest].filter(({ id }) => id !== newest.id)
-    retire(before.previous.filter(({ id }) => id !== previous[0]?.id))
-    save()
+
+  /** The key that signs packets to `peer`. Without a peer, the newest key. */
+  current(peer?: string): Key {
+    const used = peer === undefined ? this.#newest.id : this.#usedBy.get(peer)
+    return used === this.#newest.id ? this.#newest : (this.#old.find(({ id }) => id === used) ?? this.#old[0] ?? this.#newest)
   }
-  const timer = setInterval(() => {
-    if (stampOf(files) !== stamp) reload()
-  }, POLL_MS)
-  timer.unref()
-  return {
-    current(peer) {
-      const used = peer === undefined ? newest.id : usedBy.get(peer)
-      return used === newest.id ? newest : (old.find(({ id }) => id === used) ?? old[0] ?? newest)
-    },
-    accepted: () => [newest, ...previous, ...old, ...retired.flatMap(({ key, untilMs }) => (untilMs > clock() ? [key] : []))],
-    onUsed(peer, keyId) {
-      if (usedBy.get(peer) !== newest.id) usedBy.set(peer, keyId)
-    },
-    settle(members) {
-      if (old.length === 0) return []
-      const behind = members.filter((member) => usedBy.get(member) !== newest.id)
-      if (behind.length > 0) return behind
-      retire(old.splice(0))
-      save()
-      return []
-    },
-    handOver: () => save(old[0] ?? newest),
-    reload,
-    stop: () => clearInterval(timer),
+
+  /** All keys that verify a packet, the newest first. */
+  accepted(): readonly Key[] {
+    return [
+      this.#newest,
+      ...this.#previous,
+      ...this.#old,
+      ...this.#retired.flatMap(({ key, untilMs }) => (untilMs > this.#clock() ? [key] : [])),
+    ]
+  }
+
+  /** Records that an authentic packet of `peer` was signed with this key. */
+  onUsed(peer: string, keyId: number): void {
+    if (this.#usedBy.get(peer) !== this.#newest.id) this.#usedBy.set(peer, keyId)
+  }
+
+  /** Retires the old keys if all these members have used the newest one. Returns those that have not. */
+  settle(members: readonly string[]): readonly string[] {
+    if (this.#old.length === 0) return []
+    const behind = members.filter((member) => this.#usedBy.get(member) !== this.#newest.id)
+    if (behind.length > 0) return behind
+    this.#retire(this.#old.splice(0))
+    this.#save()
+    return []
+  }
+
+  /** Leaves the key that all members know to the next agent, which may start with a Secret that they do not have yet. */
+  handOver(): void {
+    this.#save(this.#old[0] ?? this.#newest)
+  }
+
+  /** Reads the files again. A file that cannot be read is reported, and changes nothing. */
+  reload(): void {
+    const before = { newest: this.#newest, previous: this.#previous }
+    this.#stamp = stampOf(this.#files)
+    this.#newest = attempt(() => readKey(this.#files.file), this.#newest, this.#onProblem)
+    this.#previous = attempt(() => optionalKey(this.#files.previousFile), this.#previous, this.#onProblem)
+    this.#old = [...this.#old, before.newest].filter(({ id }) => id !== this.#newest.id)
+    this.#retire(before.previous.filter(({ id }) => id !== this.#previous[0]?.id))
+    this.#save()
+  }
+
+  stop(): void {
+    clearInterval(this.#timer)
+  }
+
+  #retire(keys: readonly Key[]): void {
+    this.#retired = [
+      ...this.#retired.filter(({ untilMs }) => untilMs > this.#clock()),
+      ...keys.map((key) => ({ key, untilMs: this.#clock() + GRACE_MS })),
+    ]
+  }
+
+  #save(key = this.#old[0]): void {
+    attempt(() => saveForSuccessor(this.#files, key), undefined, this.#onProblem)
   }
 }
 

@@ -6,7 +6,7 @@ import { deflateRawSync, inflateRawSync } from 'node:zlib'
 import * as z from 'zod/mini'
 import { type BootId, type Epoch, epoch, incarnation, nodeId } from '../protocol/ids.ts'
 import type { Ballot, DoorStatement, Message, Statement } from '../protocol/messages.ts'
-import { decodedUtf8, MalformedBytes, type ByteReader, reader, type ByteWriter, writer } from './bytes.ts'
+import { ByteReader, ByteWriter, decodedUtf8, MalformedBytes } from './bytes.ts'
 import { MAX_PIECES, type Piece } from './fragments.ts'
 import { acceptedSchema, addressSchema, ballotSchema, check, count, membershipSchema, name, timesSchema } from './membership-schema.ts'
 import type { Probe } from './probe.ts'
@@ -289,7 +289,7 @@ const isJson = (kind: WireKind): kind is JsonKind => Object.hasOwn(jsonSchemas, 
 
 /** @throws MalformedBytes when the message holds what the wire cannot carry. */
 export function encodeMessage(message: WireMessage, isFirstRelease = false): Buffer {
-  const out = writer()
+  const out = new ByteWriter()
   switch (message.kind) {
     case 'heartbeat':
       out.count(message.sequence)
@@ -420,5 +420,5 @@ export function decodeMessage(kind: WireKind, payload: Buffer, isFirstRelease = 
     return value as WireMessage
   }
   // Trailing bytes from a later version are ignored.
-  return decodeBinary(kind, reader(payload), isFirstRelease)
+  return decodeBinary(kind, new ByteReader(payload), isFirstRelease)
 }

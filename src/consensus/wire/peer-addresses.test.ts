@@ -2,13 +2,13 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, expect, test, vi } from 'vitest'
-import { createHostNames } from './peer-addresses.ts'
+import { HostNames } from './peer-addresses.ts'
 
 test('host names are resolved in the background, one at a time, and keep their last address during a DNS outage', async () => {
   let isDnsAway = false
   let underWay = 0
   let most = 0
-  const names = createHostNames({
+  const names = new HostNames({
     find: async (host) => {
       underWay += 1
       most = Math.max(most, underWay)
@@ -35,14 +35,14 @@ afterAll(() => rmSync(folder, { recursive: true }))
 
 test('an agent that starts during a DNS outage uses the saved addresses', async () => {
   const file = join(folder, 'host-names.json')
-  const before = createHostNames({ file, find: async () => '10.0.0.1' })
+  const before = new HostNames({ file, find: async () => '10.0.0.1' })
   before.follow(['a1.example'])
   await vi.waitFor(() => expect(readFileSync(file, 'utf8')).toBe('{"a1.example":"10.0.0.1"}'))
   before.stop()
-  const names = createHostNames({ file, find: async () => Promise.reject(new Error('EAI_AGAIN')) })
+  const names = new HostNames({ file, find: async () => Promise.reject(new Error('EAI_AGAIN')) })
   names.follow(['a1.example'])
   expect(names.addressOf('a1.example')).toBe('10.0.0.1')
   names.stop()
   writeFileSync(file, '{"a1.example":"no address"')
-  expect(createHostNames({ file }).addressOf('a1.example')).toBeUndefined()
+  expect(new HostNames({ file }).addressOf('a1.example')).toBeUndefined()
 })

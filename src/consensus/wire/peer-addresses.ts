@@ -11,55 +11,58 @@ export interface Peer {
   readonly addresses: readonly Address[]
 }
 
-export interface PeerAddresses {
-  /** Replaces all peers. */
-  readonly set: (peers: readonly Peer[]) => void
-  readonly of: (node: NodeId) => readonly Address[] | undefined
-  /** Undefined for a name that is not resolved yet. */
-  readonly numberOf: (host: string) => string | undefined
-  /** The node's current IP addresses, without ports. */
-  readonly numbersOf: (node: NodeId) => readonly string[]
-  readonly isOfPeer: (address: string) => boolean
-  readonly stop: () => void
-}
-
 const KNOWN_FOR_MS = 1_000
 const NONE_KNOWN: { readonly atMs: number; readonly numbers: ReadonlySet<string> } = { atMs: -Infinity, numbers: new Set() }
 
-export function createPeerAddresses(own: NodeId, clock: () => number, namesFile?: string): PeerAddresses {
-  const names = createHostNames({ file: namesFile })
-  let peers: ReadonlyMap<NodeId, readonly Address[]> = new Map()
-  let known = NONE_KNOWN
-  const numbersOf = (node: NodeId): readonly string[] => (peers.get(node) ?? []).flatMap(({ host }) => names.addressOf(host) ?? [])
-  return {
-    set: (next) => {
-      peers = new Map(next.filter(({ node }) => node !== own).map(({ node, addresses }) => [node, addresses]))
-      known = NONE_KNOWN
-      names.follow([...peers.values()].flatMap((addresses) => addresses.map(({ host }) => host)))
-    },
-    of: (node) => peers.get(node),
-    numberOf: names.addressOf,
-    numbersOf,
-    isOfPeer: (address) => {
-      const nowMs = clock()
-      // Rebuilt periodically, because a name's address can change.
-      if (nowMs - known.atMs > KNOWN_FOR_MS) known = { atMs: nowMs, numbers: new Set([...peers.keys()].flatMap((node) => numbersOf(node))) }
-      return known.numbers.has(address)
-    },
-    stop: names.stop,
+export class PeerAddresses {
+  readonly #own: NodeId
+  readonly #clock: () => number
+  readonly #names: HostNames
+  #peers: ReadonlyMap<NodeId, readonly Address[]> = new Map()
+  #known = NONE_KNOWN
+
+  constructor(own: NodeId, clock: () => number, namesFile?: string) {
+    this.#own = own
+    this.#clock = clock
+    this.#names = new HostNames({ file: namesFile })
+  }
+
+  /** Replaces all peers. */
+  set(next: readonly Peer[]): void {
+    this.#peers = new Map(next.filter(({ node }) => node !== this.#own).map(({ node, addresses }) => [node, addresses]))
+    this.#known = NONE_KNOWN
+    this.#names.follow([...this.#peers.values()].flatMap((addresses) => addresses.map(({ host }) => host)))
+  }
+
+  of(node: NodeId): readonly Address[] | undefined {
+    return this.#peers.get(node)
+  }
+
+  /** Undefined for a name that is not resolved yet. */
+  numberOf(host: string): string | undefined {
+    return this.#names.addressOf(host)
+  }
+
+  /** The node's current IP addresses, without ports. */
+  numbersOf(node: NodeId): readonly string[] {
+    return (this.#peers.get(node) ?? []).flatMap(({ host }) => this.#names.addressOf(host) ?? [])
+  }
+
+  isOfPeer(address: string): boolean {
+    const nowMs = this.#clock()
+    // Rebuilt periodically, because a name's address can change.
+    if (nowMs - this.#known.atMs > KNOWN_FOR_MS)
+      this.#known = { atMs: nowMs, numbers: new Set([...this.#peers.keys()].flatMap((node) => this.numbersOf(node))) }
+    return this.#known.numbers.has(address)
+  }
+
+  stop(): void {
+    this.#names.stop()
   }
 }
 
 // Resolves heartbeat host names in the background. Lookups run one at a time, because they share threads with disk I/O. The last answers
 // are kept in a file, because a cluster's DNS starts after its agents.
-
-export interface HostNames {
-  /** The address of a host; undefined: not known yet. Never waits. */
-  readonly addressOf: (host: string) => string | undefined
-  /** Sets the names to resolve periodically. */
-  readonly follow: (hosts: readonly string[]) => void
-  readonly stop: () => void
-}
 
 const LOOKUP_REFRESH_MS = 30_000
 const LOOKUP_RETRY_MS = 2_000
@@ -86,44 +89,56 @@ export async function saveAddresses(file: string | undefined, addresses: readonl
   if (file !== undefined) await replaceContent(file, JSON.stringify(Object.fromEntries(addresses)), 0o600).catch(() => undefined)
 }
 
-export function createHostNames({ file, find = async (host) => (await lookup(host)).address }: HostNamesOptions = {}): HostNames {
-  const found = readAddresses(file)
-  let followed: ReadonlySet<string> = new Set()
-  let timer: NodeJS.Timeout | undefined
-  let isResolving = false
-  let isStopped = false
+export class HostNames {
+  readonly #file: string | undefined
+  readonly #find: (host: string) => Promise<string>
+  readonly #found: Map<string, string>
+  #followed: ReadonlySet<string> = new Set()
+  #timer: NodeJS.Timeout | undefined
+  #isResolving = false
+  #isStopped = false
 
-  const resolveAll = async (): Promise<void> => {
-    clearTimeout(timer)
-    if (isResolving || isStopped || followed.size === 0) return
-    isResolving = true
-    let isNew = false
-    for (const host of followed) {
-      const address = await find(host).catch(() => undefined)
-      if (address === undefined || found.get(host) === address) continue
-      found.set(host, address)
-      isNew = true
-    }
-    const current = [...found].filter(([host]) => followed.has(host))
-    if (isNew) await saveAddresses(file, current)
-    isResolving = false
-    if (isStopped) return
-    const isComplete = [...followed].every((host) => found.has(host))
-    timer = setTimeout(() => void resolveAll(), isComplete ? LOOKUP_REFRESH_MS : LOOKUP_RETRY_MS)
-    timer.unref()
+  constructor({ file, find = async (host) => (await lookup(host)).address }: HostNamesOptions = {}) {
+    this.#file = file
+    this.#find = find
+    this.#found = readAddresses(file)
   }
 
-  return {
-    addressOf: (host) => (isIP(host) === 0 ? found.get(host) : host),
-    follow: (hosts) => {
-      const names = new Set(hosts.filter((host) => isIP(host) === 0))
-      const hasNew = [...names].some((host) => !followed.has(host))
-      followed = names
-      if (hasNew) void resolveAll()
-    },
-    stop: () => {
-      isStopped = true
-      clearTimeout(timer)
-    },
+  /** The address of a host; undefined: not known yet. Never waits. */
+  addressOf(host: string): string | undefined {
+    return isIP(host) === 0 ? this.#found.get(host) : host
+  }
+
+  /** Sets the names to resolve periodically. */
+  follow(hosts: readonly string[]): void {
+    const names = new Set(hosts.filter((host) => isIP(host) === 0))
+    const hasNew = [...names].some((host) => !this.#followed.has(host))
+    this.#followed = names
+    if (hasNew) void this.#resolveAll()
+  }
+
+  stop(): void {
+    this.#isStopped = true
+    clearTimeout(this.#timer)
+  }
+
+  async #resolveAll(): Promise<void> {
+    clearTimeout(this.#timer)
+    if (this.#isResolving || this.#isStopped || this.#followed.size === 0) return
+    this.#isResolving = true
+    let isNew = false
+    for (const host of this.#followed) {
+      const address = await this.#find(host).catch(() => undefined)
+      if (address === undefined || this.#found.get(host) === address) continue
+      this.#found.set(host, address)
+      isNew = true
+    }
+    const current = [...this.#found].filter(([host]) => this.#followed.has(host))
+    if (isNew) await saveAddresses(this.#file, current)
+    this.#isResolving = false
+    if (this.#isStopped) return
+    const isComplete = [...this.#followed].every((host) => this.#found.has(host))
+    this.#timer = setTimeout(() => void this.#resolveAll(), isComplete ? LOOKUP_REFRESH_MS : LOOKUP_RETRY_MS)
+    this.#timer.unref()
   }
 }

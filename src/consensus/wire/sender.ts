@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto'
 import type { Socket } from 'node:dgram'
 import type { Incarnation, NodeId } from '../protocol/ids.ts'
 import type { Address } from '../protocol/membership.ts'
-import { isKnownToFirstRelease, type PeerVersions } from './first-release.ts'
+import { isKnownToFirstRelease, PeerVersions } from './first-release.ts'
 import { cut } from './fragments.ts'
 import type { KeyRing } from './keys.ts'
 import { TYPE_OF, type WireMessage } from './message-codec.ts'
@@ -18,24 +18,9 @@ export interface SenderOptions {
   readonly node: NodeId
   readonly incarnation: Incarnation
   readonly keys: Pick<KeyRing, 'current'>
-  readonly versions: PeerVersions
   /** Monotonic ms. */
   readonly clock: () => number
   readonly onUnsent?: (reason: UnsentReason, to: NodeId, cause?: unknown) => void
-}
-
-export interface Sender {
-  /** Sends on all of the peer's paths, unless one is given. */
-  send(to: NodeId, message: WireMessage, path: string | undefined, receiverNonce: Nonce, key?: Key): void
-  /** Sends our nonce to a peer. `echo` is the peer's nonce, which makes this packet valid for it. */
-  sendHello(to: NodeId, path: string, echo: Nonce): void
-  ownNonce(): Nonce
-  renewNonce(): void
-  leaveUnsent(reason: UnsentReason, to: NodeId, cause?: unknown): void
-  sent(): number
-  unsent(): { readonly [R in UnsentReason]?: number }
-  /** Stops sending, and ignores errors while the sockets close. */
-  stop(): void
 }
 
 interface Part {
@@ -52,91 +37,115 @@ const forFirstRelease = (message: WireMessage): readonly Part[] =>
 
 const freshNonce = (): Nonce => randomBytes(NONCE_BYTES).toString('hex') as Nonce
 
-export function createSender(options: SenderOptions, sockets: ReadonlyMap<string, Socket>, peers: PeerAddresses): Sender {
-  const { node, incarnation, keys, clock, versions } = options
-  let ownNonce = freshNonce()
-  const counters = new Map<NodeId, number>()
-  const helloAtMs = new Map<NodeId, number>()
-  const unsent: { [R in UnsentReason]?: number } = {}
-  const partsOf = createCutter(pieceBytesOf(node, incarnation))
-  let sent = 0
-  let isStopped = false
+export class Sender {
+  /** Tells which peers need the first release's encoding. */
+  readonly versions = new PeerVersions()
+  readonly #options: SenderOptions
+  readonly #sockets: ReadonlyMap<string, Socket>
+  readonly #peers: PeerAddresses
+  readonly #counters = new Map<NodeId, number>()
+  readonly #helloAtMs = new Map<NodeId, number>()
+  readonly #unsent: { [R in UnsentReason]?: number } = {}
+  readonly #pieceBytes: number
+  #ownNonce = freshNonce()
+  #lastSplitId = 0
+  #last: { readonly message: WireMessage; readonly parts: readonly Part[] } | undefined
+  #sent = 0
+  #isStopped = false
 
-  function leaveUnsent(reason: UnsentReason, to: NodeId, cause?: unknown): void {
-    unsent[reason] = (unsent[reason] ?? 0) + 1
-    options.onUnsent?.(reason, to, cause)
+  constructor(options: SenderOptions, sockets: ReadonlyMap<string, Socket>, peers: PeerAddresses) {
+    this.#options = options
+    this.#sockets = sockets
+    this.#peers = peers
+    this.#pieceBytes = pieceBytesOf(options.node, options.incarnation)
   }
 
-  function transmit(to: NodeId, address: Address, { message, payload }: Part, receiverNonce: Nonce, key: Key): void {
-    const socket = sockets.get(address.path)
-    if (!socket) return leaveUnsent('no-path', to)
-    const host = peers.numberOf(address.host)
-    if (host === undefined) return leaveUnsent('no-address', to)
-    const counter = (counters.get(to) ?? 0) + 1
-    counters.set(to, counter)
+  /** Sends on all of the peer's paths, unless one is given. */
+  send(to: NodeId, message: WireMessage, path: string | undefined, receiverNonce: Nonce, key = this.#options.keys.current(to)): void {
+    if (this.#isStopped) return
+    const known = this.#peers.of(to)
+    if (!known) return this.leaveUnsent('no-peer', to)
+    const addresses = path === undefined ? known : known.filter((address) => address.path === path)
+    if (addresses.length === 0) return this.leaveUnsent('no-path', to)
+    const parts = this.versions.isFirstRelease(receiverNonce) ? forFirstRelease(message) : this.#partsOf(message)
+    for (const address of addresses) for (const part of parts) this.#transmit(to, address, part, receiverNonce, key)
+  }
+
+  /** Sends our nonce to a peer. `echo` is the peer's nonce, which makes this packet valid for it. */
+  sendHello(to: NodeId, path: string, echo: Nonce): void {
+    const nowMs = this.#options.clock()
+    if (nowMs - (this.#helloAtMs.get(to) ?? -Infinity) < HELLO_EVERY_MS) return
+    this.#helloAtMs.set(to, nowMs)
+    this.send(to, { kind: 'hello' }, path, echo)
+  }
+
+  ownNonce(): Nonce {
+    return this.#ownNonce
+  }
+
+  renewNonce(): void {
+    this.#ownNonce = freshNonce()
+    this.#counters.clear()
+  }
+
+  leaveUnsent(reason: UnsentReason, to: NodeId, cause?: unknown): void {
+    this.#unsent[reason] = (this.#unsent[reason] ?? 0) + 1
+    this.#options.onUnsent?.(reason, to, cause)
+  }
+
+  sent(): number {
+    return this.#sent
+  }
+
+  unsent(): { readonly [R in UnsentReason]?: number } {
+    return { ...this.#unsent }
+  }
+
+  /** Stops sending, and ignores errors while the sockets close. */
+  stop(): void {
+    this.#isStopped = true
+  }
+
+  #transmit(to: NodeId, address: Address, { message, payload }: Part, receiverNonce: Nonce, key: Key): void {
+    const socket = this.#sockets.get(address.path)
+    if (!socket) return this.leaveUnsent('no-path', to)
+    const host = this.#peers.numberOf(address.host)
+    if (host === undefined) return this.leaveUnsent('no-address', to)
+    const counter = (this.#counters.get(to) ?? 0) + 1
+    this.#counters.set(to, counter)
+    const { node, incarnation } = this.#options
     const encoded = encodePacket(
-      { sender: node, incarnation, senderNonce: ownNonce, receiverNonce, counter, path: address.path, message },
+      { sender: node, incarnation, senderNonce: this.#ownNonce, receiverNonce, counter, path: address.path, message },
       to,
       key,
       payload,
     )
-    if (!encoded.isWhole) return leaveUnsent(encoded.reason, to)
+    if (!encoded.isWhole) return this.leaveUnsent(encoded.reason, to)
     try {
       socket.send(encoded.bytes, address.port, addressFor(socket, host), (error) => {
-        if (error && !isStopped) leaveUnsent('system', to, error)
+        if (error && !this.#isStopped) this.leaveUnsent('system', to, error)
       })
-      sent += 1
+      this.#sent += 1
     } catch (error) {
-      leaveUnsent('system', to, error)
+      this.leaveUnsent('system', to, error)
     }
   }
 
-  function send(to: NodeId, message: WireMessage, path: string | undefined, receiverNonce: Nonce, key = keys.current(to)): void {
-    if (isStopped) return
-    const known = peers.of(to)
-    if (!known) return leaveUnsent('no-peer', to)
-    const addresses = path === undefined ? known : known.filter((address) => address.path === path)
-    if (addresses.length === 0) return leaveUnsent('no-path', to)
-    const parts = versions.isFirstRelease(receiverNonce) ? forFirstRelease(message) : partsOf(message)
-    for (const address of addresses) for (const part of parts) transmit(to, address, part, receiverNonce, key)
+  /** The same heartbeat goes to every peer, so it is encoded once. */
+  #partsOf(message: WireMessage): readonly Part[] {
+    if (message !== this.#last?.message) this.#last = { message, parts: this.#split(message) }
+    return this.#last.parts
   }
 
-  return {
-    send,
-    sendHello(to, path, echo) {
-      const nowMs = clock()
-      if (nowMs - (helloAtMs.get(to) ?? -Infinity) < HELLO_EVERY_MS) return
-      helloAtMs.set(to, nowMs)
-      send(to, { kind: 'hello' }, path, echo)
-    },
-    ownNonce: () => ownNonce,
-    renewNonce() {
-      ownNonce = freshNonce()
-      counters.clear()
-    },
-    leaveUnsent,
-    sent: () => sent,
-    unsent: () => ({ ...unsent }),
-    stop() {
-      isStopped = true
-    },
-  }
-}
-
-/** Splits messages that are too large for one packet. */
-function createCutter(pieceBytes: number): (message: WireMessage) => readonly Part[] {
-  let lastId = 0
-  let last: { readonly message: WireMessage; readonly parts: readonly Part[] } | undefined
-  const partsOf = (message: WireMessage): readonly Part[] => {
+  /** Splits a message that is too large for one packet. */
+  #split(message: WireMessage): readonly Part[] {
     const payload = payloadOf(message)
-    if (!payload || payload.length <= pieceBytes || payload.length > MAX_PAYLOAD_BYTES || message.kind === 'probe')
+    if (!payload || payload.length <= this.#pieceBytes || payload.length > MAX_PAYLOAD_BYTES || message.kind === 'probe')
       return [{ message, payload }]
-    lastId += 1
-    return cut(TYPE_OF[message.kind], lastId, payload, pieceBytes).map((piece) => ({ message: piece, payload: payloadOf(piece) }))
-  }
-  return (message) => {
-    // The same heartbeat goes to every peer, so encode it once.
-    if (message !== last?.message) last = { message, parts: partsOf(message) }
-    return last.parts
+    this.#lastSplitId += 1
+    return cut(TYPE_OF[message.kind], this.#lastSplitId, payload, this.#pieceBytes).map((piece) => ({
+      message: piece,
+      payload: payloadOf(piece),
+    }))
   }
 }

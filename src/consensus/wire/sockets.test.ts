@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test } from 'vitest'
-import { boundAll, createDropCount, droppedIn, plainAddress } from './sockets.ts'
+import { boundAll, DropCounter, droppedIn, plainAddress } from './sockets.ts'
 
 test('kernel drops are counted for this process’s ports, over IPv4 and IPv6', () => {
   const table = [
@@ -24,7 +24,7 @@ test.each(['127.0.0.1', '::'])(
     const paths = ['full', 'idle'].map((name) => ({ name, listenHost, listenPort: 0 }))
     const sockets = [...(await boundAll(paths)).values()]
     onTestFinished(() => sockets.forEach((socket) => socket.close()))
-    const counts = sockets.map((socket) => createDropCount([socket]))
+    const counters = sockets.map((socket) => new DropCounter([socket]))
     const [full] = sockets
     const flood = (): void => {
       // Nobody takes a packet before this turn ends.
@@ -34,7 +34,7 @@ test.each(['127.0.0.1', '::'])(
     full?.setRecvBufferSize(1)
     const seen = [0, 1, 2].map((floods) => {
       if (floods > 0) flood()
-      return counts.map((count) => count())
+      return counters.map((counter) => counter.count())
     })
     const [none, first = [], second = []] = seen
     expect(none).toEqual([0, 0])

@@ -86,13 +86,19 @@ export const plainAddress = (address: string): string =>
  * Counts packets that the kernel dropped because the receive buffer was full, or returns 0 if unknown. Such drops must not look like silent
  * peers. The per-socket tables are slow to read, so they are read only after the host's error counter has changed.
  */
-export function createDropCount(sockets: readonly Socket[]): () => number {
-  let known = { errors: '', count: 0 }
-  return () => {
+export class DropCounter {
+  readonly #sockets: readonly Socket[]
+  #known = { errors: '', count: 0 }
+
+  constructor(sockets: readonly Socket[]) {
+    this.#sockets = sockets
+  }
+
+  count(): number {
     // Read first, so that the next call notices any drop in between.
-    const errors = errorsOfHost(sockets.some((socket) => ofIPv6.has(socket)))
-    if (errors === '' || errors !== known.errors) known = { errors, count: droppedBy(sockets) }
-    return known.count
+    const errors = errorsOfHost(this.#sockets.some((socket) => ofIPv6.has(socket)))
+    if (errors === '' || errors !== this.#known.errors) this.#known = { errors, count: droppedBy(this.#sockets) }
+    return this.#known.count
   }
 }
 

@@ -3,14 +3,14 @@ import { expect, test } from 'vitest'
 import { incarnation, nodeId } from '../protocol/ids.ts'
 import type { Nonce } from './packet.ts'
 import { judge, NEW_SESSION, type Session } from './session.ts'
-import { createLifeWatch, MAX_TRANSIT_MS } from './transport.ts'
+import { CopyDetector, MAX_TRANSIT_MS } from './transport.ts'
 
 const OWN = 'ffffffffffffffff' as Nonce
 const SECOND_MS = 1_000
 
 /** The receiving end: what it is sent, and whether it has found two agents. */
 function receiver() {
-  const isOneOfTwo = createLifeWatch()
+  const copies = new CopyDetector()
   let session: Session = NEW_SESSION
   let hasFoundTwo = false
   return {
@@ -23,7 +23,7 @@ function receiver() {
         counter,
         incarnation: incarnation('b1-1'),
       }
-      hasFoundTwo = isOneOfTwo(packet, atMs) || hasFoundTwo
+      hasFoundTwo = copies.isOneOfTwo(packet, atMs) || hasFoundTwo
       const verdict = judge(session, packet, OWN)
       if (verdict.kind === 'taken') session = verdict.session
     },

@@ -7,7 +7,7 @@ import { bootId, epoch, incarnation, nodeId } from '../protocol/ids.ts'
 import type { Ack, Heartbeat } from '../protocol/messages.ts'
 import { type Key, keyOf } from './packet.ts'
 import { pagesOf, type StorageEntry } from './storage-report.ts'
-import { createTransport, type Received, type Transport, type TransportOptions } from './transport.ts'
+import { type Received, Transport, type TransportOptions } from './transport.ts'
 
 const key = keyOf(Buffer.from('0123456789abcdef0123456789abcdef'))
 const otherKey = keyOf(Buffer.from('fedcba9876543210fedcba9876543210'))
@@ -50,7 +50,7 @@ interface Side {
 }
 
 async function start(name: string, options: Partial<TransportOptions> = {}): Promise<Side> {
-  const transport = await createTransport({
+  const transport = await Transport.open({
     node: nodeId(name),
     incarnation: incarnation(`${name}-life`),
     paths: [{ name: 'node', listenHost: '127.0.0.1', listenPort: 0 }],

@@ -2,19 +2,19 @@
  * Authenticated UDP messages between agents. Packets go only to configured addresses, never to a packet's source. Unverified, replayed and
  * malformed packets are counted and dropped.
  */
+import type { Socket } from 'node:dgram'
 import type { Incarnation, NodeId } from '../protocol/ids.ts'
 import type { Address } from '../protocol/membership.ts'
 import type { Join } from '../protocol/messages.ts'
-import { createPeerVersions } from './first-release.ts'
-import { createJoiner, type Piece } from './fragments.ts'
+import { Joiner, type Piece } from './fragments.ts'
 import type { KeyRing } from './keys.ts'
 import { decodeMessage, kindOf, type OfTransport, type WireMessage } from './message-codec.ts'
 import { decodePacket, keyIdOf, NO_NONCE, type Nonce, type Packet, type PacketRefusal, probePaddingOf } from './packet.ts'
-import { createPeerAddresses, type Peer, type PeerAddresses } from './peer-addresses.ts'
+import { type Peer, PeerAddresses } from './peer-addresses.ts'
 import type { Echo, Probe } from './probe.ts'
-import { createSender, type Sender, type UnsentReason } from './sender.ts'
+import { Sender, type UnsentReason } from './sender.ts'
 import { judge, NEW_SESSION, type LatestStatements, type Session, withStatement } from './session.ts'
-import { boundAll, createDropCount, type ListenPath, plainAddress } from './sockets.ts'
+import { boundAll, DropCounter, type ListenPath, plainAddress } from './sockets.ts'
 
 export type { Peer } from './peer-addresses.ts'
 
@@ -78,90 +78,201 @@ export interface TransportOptions {
   readonly onEcho?: (echo: Echo) => void
 }
 
-export interface Transport {
+export class Transport {
+  readonly #options: TransportOptions
+  readonly #sockets: ReadonlyMap<string, Socket>
+  readonly #peers: PeerAddresses
+  readonly #sender: Sender
+  readonly #dropCounter: DropCounter
+  readonly #memberBudget = new TokenBucket(MAX_MEMBER_PACKETS_PER_SECOND)
+  readonly #strangerBudget = new TokenBucket(MAX_STRANGER_PACKETS_PER_SECOND)
+  readonly #joiner = new Joiner()
+  readonly #copies = new CopyDetector()
+  readonly #sessions = new Map<NodeId, Session>()
+  readonly #noncePairs = new NoncePairs()
+  readonly #statements = new Map<NodeId, LatestStatements>()
+  readonly #unheardSinceMs = new Map<NodeId, number>()
+  /** Keyed by process, because a second process may claim the name of a connected node. */
+  readonly #firstGreetedMs = new Map<Nonce, number>()
+  readonly #refused: { [R in ReceiveRefusal]?: number } = {}
+  #listener: (received: Received) => void = () => undefined
+  #received = 0
+  #drops = { atMs: -Infinity, count: 0 }
+  #isStopped = false
+
+  private constructor(options: TransportOptions, sockets: ReadonlyMap<string, Socket>) {
+    this.#options = options
+    this.#sockets = sockets
+    this.#peers = new PeerAddresses(options.node, options.clock, options.namesFile)
+    this.#sender = new Sender(options, sockets, this.#peers)
+    this.#dropCounter = new DropCounter([...sockets.values()])
+    for (const [path, socket] of sockets) {
+      socket.on('message', (bytes, { address }) => this.#verify(bytes, { path, atMs: options.clock(), address }))
+      socket.on('error', (error) => this.#sender.leaveUnsent('system', options.node, error))
+    }
+  }
+
+  /** @throws the system's error when a path's address cannot be bound. */
+  static async open(options: TransportOptions): Promise<Transport> {
+    return new Transport(options, await boundAll(options.paths))
+  }
+
   /** Sends on all of the peer's paths, or only on `path`. Lost packets are not retransmitted. */
-  send(to: NodeId, message: AgentMessage, path?: string): void
+  send(to: NodeId, message: AgentMessage, path?: string): void {
+    this.#sender.send(to, message, path, this.#nonceOf(to))
+  }
+
   /** Sends a maximum-size packet on each path. `onEcho` reports the answer. */
-  probe(to: NodeId): void
+  probe(to: NodeId): void {
+    this.#sender.send(to, this.#newProbe(false, 0), undefined, this.#nonceOf(to))
+  }
+
   /** Shows a peer that this node has the newest key, in a packet that may be lost without harm. */
-  offerKey(to: NodeId): void
+  offerKey(to: NodeId): void {
+    this.#sender.send(to, { kind: 'hello' }, undefined, this.#nonceOf(to), this.#options.keys.current())
+  }
+
   /** Replaces all peers. Replay protection is kept for removed peers. */
-  setPeers(peers: readonly Peer[]): void
-  onMessage(listener: (received: Received) => void): void
-  stats(): TransportStats
+  setPeers(peers: readonly Peer[]): void {
+    this.#peers.set(peers)
+  }
+
+  onMessage(listener: (received: Received) => void): void {
+    this.#listener = listener
+  }
+
+  stats(): TransportStats {
+    return {
+      sent: this.#sender.sent(),
+      received: this.#received,
+      refused: { ...this.#refused },
+      unsent: this.#sender.unsent(),
+      receiveBufferBytes: Math.min(...[...this.#sockets.values()].map((socket) => socket.getRecvBufferSize())),
+    }
+  }
+
   /** The total of packets lost to a full receive buffer, updated at most once a second. Check it before treating peers as silent. */
-  dropped(): number
+  dropped(): number {
+    const nowMs = this.#options.clock()
+    if (nowMs - this.#drops.atMs >= COUNT_DROPS_EVERY_MS) this.#drops = { atMs: nowMs, count: this.#dropCounter.count() }
+    return this.#drops.count
+  }
+
   /** Where it listens: path, host and the port in use. */
-  addresses(): readonly Address[]
-  stop(): Promise<void>
-}
-
-/** @throws the system's error when a path's address cannot be bound. */
-export async function createTransport(options: TransportOptions): Promise<Transport> {
-  const { node, paths, keys, clock } = options
-  const sockets = await boundAll(paths)
-  const refused: { [R in ReceiveRefusal]?: number } = {}
-  const refuse: Refuse = (reason, from, path) => {
-    refused[reason] = (refused[reason] ?? 0) + 1
-    options.onRefused?.(reason, from, path)
-  }
-  const peers = createPeerAddresses(node, clock, options.namesFile)
-  const versions = createPeerVersions()
-  const sender = createSender({ ...options, versions }, sockets, peers)
-  const receiver = createReceiver(options, { sender, peers, refuse })
-  const budgets = { member: createBudget(MAX_MEMBER_PACKETS_PER_SECOND), stranger: createBudget(MAX_STRANGER_PACKETS_PER_SECOND) }
-  const mayVerify = (bytes: Buffer, from: string, atMs: number): boolean =>
-    receiver.isInSession(bytes) || (peers.isOfPeer(plainAddress(from)) ? budgets.member : budgets.stranger).take(atMs)
-  for (const [path, socket] of sockets) {
-    socket.on('message', (bytes, { address }) => {
-      const atMs = clock()
-      if (!mayVerify(bytes, address, atMs)) return refuse('over-budget', undefined, path)
-      // A packet for this node's previous process has that process's form, and says nothing about its sender's version.
-      const isForThisProcess = bytes.toString('hex', 16, 24) === sender.ownNonce()
-      const decoded = decodePacket(bytes, node, keys.accepted(), isForThisProcess ? versions : undefined)
-      if (!decoded.isTaken) return refuse(decoded.reason, undefined, path)
-      if (peers.of(decoded.packet.sender)) keys.onUsed?.(decoded.packet.sender, keyIdOf(bytes))
-      receiver.take(decoded.packet, { path, atMs, address })
+  addresses(): readonly Address[] {
+    return this.#options.paths.flatMap(({ name }) => {
+      const socket = this.#sockets.get(name)
+      return socket ? [{ path: name, host: socket.address().address, port: socket.address().port }] : []
     })
-    socket.on('error', (error) => sender.leaveUnsent('system', node, error))
   }
 
-  const countDrops = createDropCount([...sockets.values()])
-  let drops = { atMs: -Infinity, count: 0 }
-  let isStopped = false
-  return {
-    send: (to, message, path) => sender.send(to, message, path, receiver.nonceOf(to)),
-    probe: (to) => {
-      const padding = probePaddingOf(node, options.incarnation)
-      sender.send(to, { kind: 'probe', isEcho: false, atMs: clock(), askedAtMs: 0, padding }, undefined, receiver.nonceOf(to))
-    },
-    offerKey: (to) => sender.send(to, { kind: 'hello' }, undefined, receiver.nonceOf(to), keys.current()),
-    setPeers: peers.set,
-    onMessage: (listener) => receiver.onMessage(listener),
-    stats: () => ({
-      sent: sender.sent(),
-      received: receiver.received(),
-      refused: { ...refused },
-      unsent: sender.unsent(),
-      receiveBufferBytes: Math.min(...[...sockets.values()].map((socket) => socket.getRecvBufferSize())),
-    }),
-    dropped: () => {
-      const nowMs = clock()
-      if (nowMs - drops.atMs >= COUNT_DROPS_EVERY_MS) drops = { atMs: nowMs, count: countDrops() }
-      return drops.count
-    },
-    addresses: () =>
-      paths.flatMap(({ name }) => {
-        const socket = sockets.get(name)
-        return socket ? [{ path: name, host: socket.address().address, port: socket.address().port }] : []
-      }),
-    async stop() {
-      if (isStopped) return
-      isStopped = true
-      sender.stop()
-      peers.stop()
-      await Promise.all([...sockets.values()].map((socket) => new Promise<void>((resolve) => socket.close(() => resolve()))))
-    },
+  async stop(): Promise<void> {
+    if (this.#isStopped) return
+    this.#isStopped = true
+    this.#sender.stop()
+    this.#peers.stop()
+    await Promise.all([...this.#sockets.values()].map((socket) => new Promise<void>((resolve) => socket.close(() => resolve()))))
+  }
+
+  #verify(bytes: Buffer, arrival: Arrival): void {
+    const { node, keys } = this.#options
+    if (!this.#mayVerify(bytes, arrival)) return this.#refuse('over-budget', undefined, arrival.path)
+    // A packet for this node's previous process has that process's form, and says nothing about its sender's version.
+    const isForThisProcess = bytes.toString('hex', 16, 24) === this.#sender.ownNonce()
+    const decoded = decodePacket(bytes, node, keys.accepted(), isForThisProcess ? this.#sender.versions : undefined)
+    if (!decoded.isTaken) return this.#refuse(decoded.reason, undefined, arrival.path)
+    if (this.#peers.of(decoded.packet.sender)) keys.onUsed?.(decoded.packet.sender, keyIdOf(bytes))
+    this.#take(decoded.packet, arrival)
+  }
+
+  #mayVerify(bytes: Buffer, { address, atMs }: Arrival): boolean {
+    if (this.#noncePairs.has(bytes)) return true
+    return (this.#peers.isOfPeer(plainAddress(address)) ? this.#memberBudget : this.#strangerBudget).take(atMs)
+  }
+
+  /** Delivers an authentic packet if it is new. */
+  #take(packet: Packet, arrival: Arrival): void {
+    const { node, onStranger, onCopied } = this.#options
+    const { sender: from, message } = packet
+    const { path, atMs } = arrival
+    const ownNonce = this.#sender.ownNonce()
+    if (from === node) return this.#refuse('self', from, path)
+    if (packet.path !== path) return this.#refuse('wrong-path', from, path)
+    if (!this.#peers.of(from)) {
+      this.#refuse('stranger', from, path)
+      if (message.kind === 'join') onStranger?.(from, packet.incarnation, message)
+      return
+    }
+    if (packet.receiverNonce === ownNonce && this.#copies.isOneOfTwo(packet, atMs)) {
+      onCopied?.(from, packet.incarnation)
+      return this.#refuse('copied', from, path)
+    }
+    const verdict = judge(this.#sessions.get(from) ?? NEW_SESSION, packet, ownNonce)
+    if (verdict.kind !== 'taken') {
+      this.#refuse(verdict.kind, from, path)
+      if (verdict.kind === 'unverified') this.#greet(packet, arrival)
+      return
+    }
+    this.#unheardSinceMs.delete(from)
+    this.#sessions.set(from, verdict.session)
+    this.#noncePairs.set(from, verdict.session.peerNonce, ownNonce)
+    if (verdict.isNonceUsedUp) {
+      this.#sender.renewNonce()
+      this.#noncePairs.clear()
+    }
+    // The peer knows our nonce, and we now know its nonce. One answer completes the exchange.
+    if (message.kind === 'hello') return verdict.isNewLife ? this.#sender.sendHello(from, path, packet.senderNonce) : undefined
+    if (message.kind === 'probe') return this.#takeProbe(packet, message, arrival)
+    if (message.kind !== 'piece') return this.#deliver(packet, message, arrival)
+    const joined = this.#joiner.add(from, packet.senderNonce, message, atMs)
+    const whole = joined && wholeOf(message, joined.payload)
+    if (whole) this.#deliver(packet, whole, { ...arrival, atMs: joined.sinceMs })
+    else if (joined) this.#refuse('payload', from, path)
+  }
+
+  #deliver(packet: Packet, message: AgentMessage, { path, atMs }: Arrival): void {
+    const { sender: from, incarnation, senderNonce: life } = packet
+    const latest = withStatement(this.#statements.get(from), message === packet.message ? packet : { ...packet, message })
+    if (!latest) return this.#refuse('overtaken', from, path)
+    this.#statements.set(from, latest)
+    this.#received += 1
+    this.#listener({ from, incarnation, life, path, message, atMs })
+  }
+
+  /** Answers a peer that lacks this process's nonce, and detects that it has moved. */
+  #greet({ sender: from, senderNonce, incarnation, message }: Packet, { path, atMs, address }: Arrival): void {
+    const sinceMs = this.#unheardSinceMs.get(from) ?? atMs
+    this.#unheardSinceMs.set(from, sinceMs)
+    if (this.#firstGreetedMs.size > MAX_UNHEARD) this.#firstGreetedMs.clear()
+    const firstMs = this.#firstGreetedMs.get(senderNonce) ?? atMs
+    this.#firstGreetedMs.set(senderNonce, firstMs)
+    const known = this.#peers.numbersOf(from)
+    const seen = plainAddress(address)
+    if (atMs - sinceMs > MOVED_AFTER_MS && message.kind === 'join') this.#options.onStranger?.(from, incarnation, message)
+    if (atMs - firstMs > LOST_AFTER_MS && !known.includes(seen)) this.#options.onMoved?.(from, seen, known)
+    this.#sender.sendHello(from, path, senderNonce)
+  }
+
+  /** Echoes a probe, or reports the echo of our own. */
+  #takeProbe({ sender: from, senderNonce: life }: Packet, { isEcho, askedAtMs, atMs: theirMs }: Probe, { path, atMs }: Arrival): void {
+    if (isEcho) this.#options.onEcho?.({ from, life, path, askedAtMs, theirMs, atMs })
+    else this.#sender.send(from, this.#newProbe(true, theirMs), path, life)
+  }
+
+  #newProbe(isEcho: boolean, askedAtMs: number): Probe {
+    const { node, incarnation, clock } = this.#options
+    const padding = probePaddingOf(node, incarnation)
+    return { kind: 'probe', isEcho, atMs: clock(), askedAtMs, padding }
+  }
+
+  /** The peer's latest nonce, which outgoing packets echo. */
+  #nonceOf(peer: NodeId): Nonce {
+    return this.#sessions.get(peer)?.peerNonce ?? NO_NONCE
+  }
+
+  #refuse(reason: ReceiveRefusal, from: NodeId | undefined, path: string): void {
+    this.#refused[reason] = (this.#refused[reason] ?? 0) + 1
+    this.#options.onRefused?.(reason, from, path)
   }
 }
 
@@ -180,146 +291,36 @@ const MAX_UNHEARD = 1_000
 /** The kernel's table has a line for each socket of the host. */
 const COUNT_DROPS_EVERY_MS = 1_000
 
-type Refuse = (reason: ReceiveRefusal, from: NodeId | undefined, path: string) => void
-
 interface Arrival {
   readonly path: string
   readonly atMs: number
   readonly address: string
 }
 
-interface Receiver {
-  /** Checks only the header's nonces. The HMAC is verified later. */
-  isInSession(bytes: Buffer): boolean
-  take(packet: Packet, arrival: Arrival): void
-  onMessage(listener: (received: Received) => void): void
-  received(): number
-  /** The peer's latest nonce, which outgoing packets echo. */
-  nonceOf(peer: NodeId): Nonce
-}
-
-interface Around {
-  readonly sender: Sender
-  readonly peers: PeerAddresses
-  readonly refuse: Refuse
-}
-
-/** Answers peers that lack this process's nonce, and detects peers that have moved. */
-function createGreeter({ onStranger, onMoved }: TransportOptions, { sender, peers }: Pick<Around, 'sender' | 'peers'>) {
-  const unheardSinceMs = new Map<NodeId, number>()
-  /** Keyed by process, because a second process may claim the name of a connected node. */
-  const firstMs = new Map<Nonce, number>()
-  return {
-    heard: (from: NodeId) => void unheardSinceMs.delete(from),
-    greet({ sender: from, senderNonce, incarnation, message }: Packet, { path, atMs, address }: Arrival): void {
-      const sinceMs = unheardSinceMs.get(from) ?? atMs
-      unheardSinceMs.set(from, sinceMs)
-      if (firstMs.size > MAX_UNHEARD) firstMs.clear()
-      firstMs.set(senderNonce, firstMs.get(senderNonce) ?? atMs)
-      const known = peers.numbersOf(from)
-      const seen = plainAddress(address)
-      if (atMs - sinceMs > MOVED_AFTER_MS && message.kind === 'join') onStranger?.(from, incarnation, message)
-      if (atMs - (firstMs.get(senderNonce) ?? atMs) > LOST_AFTER_MS && !known.includes(seen)) onMoved?.(from, seen, known)
-      sender.sendHello(from, path, senderNonce)
-    },
-  }
-}
-
 /** The nonce pair of each session, as it appears in packets. */
-function createMarks(ownNonce: () => Nonce) {
-  const marks = new Set<string>()
-  const nonces = new Map<NodeId, Nonce>()
-  return {
-    isIn: (bytes: Buffer): boolean => marks.has(bytes.toString('hex', 8, 24)),
-    keep(peer: NodeId, nonce: Nonce): void {
-      const before = nonces.get(peer)
-      if (before === nonce) return
-      marks.delete(`${before}${ownNonce()}`)
-      marks.add(`${nonce}${ownNonce()}`)
-      nonces.set(peer, nonce)
-    },
-    /** This process has a new nonce. */
-    clear(): void {
-      marks.clear()
-      nonces.clear()
-    },
+class NoncePairs {
+  readonly #pairs = new Set<string>()
+  readonly #nonces = new Map<NodeId, Nonce>()
+
+  /** Checks only the header. The HMAC is verified later. */
+  has(packet: Buffer): boolean {
+    return this.#pairs.has(packet.toString('hex', 8, 24))
+  }
+
+  set(peer: NodeId, nonce: Nonce, ownNonce: Nonce): void {
+    const before = this.#nonces.get(peer)
+    if (before === nonce) return
+    this.#pairs.delete(`${before}${ownNonce}`)
+    this.#pairs.add(`${nonce}${ownNonce}`)
+    this.#nonces.set(peer, nonce)
+  }
+
+  /** Call it when this process has a new nonce. */
+  clear(): void {
+    this.#pairs.clear()
+    this.#nonces.clear()
   }
 }
-
-/** Delivers verified, new packets and drops the rest. */
-function createReceiver(options: TransportOptions, { sender, peers, refuse }: Around): Receiver {
-  const { node, onStranger, onCopied } = options
-  const sessions = new Map<NodeId, Session>()
-  const statements = new Map<NodeId, LatestStatements>()
-  const marks = createMarks(() => sender.ownNonce())
-  const joiner = createJoiner()
-  const isOneOfTwo = createLifeWatch()
-  const greeter = createGreeter(options, { sender, peers })
-  const takeProbe = probeTaker(options, sender)
-  let listener: (received: Received) => void = () => undefined
-  let received = 0
-  const listen = (packet: Packet, message: AgentMessage, { path, atMs }: Arrival): void => {
-    const { sender: from, incarnation, senderNonce: life } = packet
-    const latestNow = withStatement(statements.get(from), message === packet.message ? packet : { ...packet, message })
-    if (!latestNow) return refuse('overtaken', from, path)
-    statements.set(from, latestNow)
-    received += 1
-    listener({ from, incarnation, life, path, message, atMs })
-  }
-  return {
-    isInSession: marks.isIn,
-    take(packet, arrival) {
-      const { sender: from, message } = packet
-      const { path, atMs } = arrival
-      if (from === node) return refuse('self', from, path)
-      if (packet.path !== path) return refuse('wrong-path', from, path)
-      if (!peers.of(from)) {
-        refuse('stranger', from, path)
-        if (message.kind === 'join') onStranger?.(from, packet.incarnation, message)
-        return
-      }
-      if (packet.receiverNonce === sender.ownNonce() && isOneOfTwo(packet, atMs)) {
-        onCopied?.(from, packet.incarnation)
-        return refuse('copied', from, path)
-      }
-      const verdict = judge(sessions.get(from) ?? NEW_SESSION, packet, sender.ownNonce())
-      if (verdict.kind !== 'taken') {
-        refuse(verdict.kind, from, path)
-        if (verdict.kind === 'unverified') greeter.greet(packet, arrival)
-        return
-      }
-      greeter.heard(from)
-      sessions.set(from, verdict.session)
-      marks.keep(from, verdict.session.peerNonce)
-      if (verdict.isNonceUsedUp) {
-        sender.renewNonce()
-        marks.clear()
-      }
-      // The peer knows our nonce, and we now know its nonce. One answer completes the exchange.
-      if (message.kind === 'hello') return verdict.isNewLife ? sender.sendHello(from, path, packet.senderNonce) : undefined
-      if (message.kind === 'probe') return takeProbe(packet, message, arrival)
-      if (message.kind !== 'piece') return listen(packet, message, arrival)
-      const joined = joiner.add(from, packet.senderNonce, message, atMs)
-      const whole = joined && wholeOf(message, joined.payload)
-      if (whole) listen(packet, whole, { ...arrival, atMs: joined.sinceMs })
-      else if (joined) refuse('payload', from, path)
-    },
-    onMessage(next) {
-      listener = next
-    },
-    received: () => received,
-    nonceOf: (peer) => sessions.get(peer)?.peerNonce ?? NO_NONCE,
-  }
-}
-
-/** Echoes probes, and reports the echoes of our own. */
-const probeTaker =
-  ({ node, incarnation, clock, onEcho }: TransportOptions, sender: Sender) =>
-  ({ sender: from, senderNonce: life }: Packet, { isEcho, askedAtMs, atMs: theirMs }: Probe, { path, atMs }: Arrival): void => {
-    if (isEcho) return onEcho?.({ from, life, path, askedAtMs, theirMs, atMs })
-    const padding = probePaddingOf(node, incarnation)
-    sender.send(from, { kind: 'probe', isEcho: true, atMs: clock(), askedAtMs: theirMs, padding }, path, life)
-  }
 
 const isOfTransport = (message: WireMessage): message is OfTransport =>
   message.kind === 'hello' || message.kind === 'piece' || message.kind === 'probe'
@@ -336,25 +337,24 @@ function wholeOf({ type }: Piece, payload: Buffer): AgentMessage | undefined {
   }
 }
 
-// Limits the rate at which packets from outside a known session are verified.
+/** Limits the rate at which packets from outside a known session are verified. It holds one second's worth. */
+class TokenBucket {
+  readonly #perSecond: number
+  #left
+  #atMs = -Infinity
 
-export interface Budget {
+  constructor(perSecond: number) {
+    this.#perSecond = perSecond
+    this.#left = perSecond
+  }
+
   /** False when the budget is used up. */
-  readonly take: (nowMs: number) => boolean
-}
-
-/** A token bucket that holds one second's worth of packets. */
-function createBudget(perSecond: number): Budget {
-  let left = perSecond
-  let atMs = -Infinity
-  return {
-    take: (nowMs) => {
-      left = Math.min(perSecond, left + (Math.max(0, nowMs - atMs) / 1_000) * perSecond)
-      atMs = nowMs
-      if (left < 1) return false
-      left -= 1
-      return true
-    },
+  take(nowMs: number): boolean {
+    this.#left = Math.min(this.#perSecond, this.#left + (Math.max(0, nowMs - this.#atMs) / 1_000) * this.#perSecond)
+    this.#atMs = nowMs
+    if (this.#left < 1) return false
+    this.#left -= 1
+    return true
   }
 }
 
@@ -375,12 +375,13 @@ interface Life {
 
 type Shown = Pick<Packet, 'sender' | 'senderNonce' | 'incarnation' | 'counter'>
 
-/** @returns a function that reports whether a packet's sender is one of two concurrent processes. Call it for retired senders too. */
-export function createLifeWatch(): (packet: Shown, atMs: number) => boolean {
-  const peers = new Map<NodeId, Map<Nonce, Life>>()
-  return ({ sender, senderNonce, incarnation, counter }, atMs) => {
-    const lives = peers.get(sender) ?? new Map<Nonce, Life>()
-    peers.set(sender, lives)
+export class CopyDetector {
+  readonly #peers = new Map<NodeId, Map<Nonce, Life>>()
+
+  /** Whether a packet's sender is one of two concurrent processes. Call it for retired senders too. */
+  isOneOfTwo({ sender, senderNonce, incarnation, counter }: Shown, atMs: number): boolean {
+    const lives = this.#peers.get(sender) ?? new Map<Nonce, Life>()
+    this.#peers.set(sender, lives)
     const life = lives.get(senderNonce) ?? { incarnation, firstMs: atMs, newestCounter: 0, lastMs: atMs }
     lives.set(senderNonce, life)
     const [oldest] = lives.keys()

@@ -1,11 +1,11 @@
 /** The HTTPS client for the bundled witness. It reuses one connection, limits each call's time and size, and returns errors as `failed`. */
+import type { LookupAddress } from 'node:dns'
 import dns from 'node:dns/promises'
 import { isIP } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { callbackify } from 'node:util'
 import { readSmallFile } from '../../lib/disk/files.ts'
-import { createConnections, type LastAddress } from '../../lib/http/connections.ts'
-import { type HttpAnswer, request as send, tokenIn } from '../../lib/http/request.ts'
+import { Connections, type LastAddress } from '../../lib/http/connections.ts'
+import { type HttpAnswer, request as send, TokenFile } from '../../lib/http/request.ts'
 import type { WitnessAnswer, WitnessRequest } from '../protocol/messages.ts'
 import { readAddresses, saveAddresses } from '../wire/peer-addresses.ts'
 import {
@@ -63,84 +63,91 @@ interface Init {
   readonly body?: string
 }
 
-function createCalls({ url, caFile, tokenFile, timeoutMs, addressFile }: Omit<HttpWitnessOptions, 'reader'>) {
-  let ca = readSmallFile(caFile)
-  const tls = () => {
+/** @throws the system's error when `caFile` cannot be read. */
+export class HttpWitness implements WitnessClient {
+  readonly #options: HttpWitnessOptions
+  readonly #connections: Connections
+  readonly #token: TokenFile
+  readonly #address: URL
+  #ca: Buffer
+
+  constructor(options: HttpWitnessOptions) {
+    this.#options = options
+    const { url, caFile, tokenFile, addressFile } = options
+    this.#ca = readSmallFile(caFile)
+    const lastAddress = new AddressCache(new URL(url).hostname.replace(/^\[|\]$/g, ''), addressFile)
+    this.#connections = new Connections({ server: url, tls: () => this.#tls(), lastAddress })
+    this.#token = new TokenFile(tokenFile)
+    this.#address = new URL(REGISTER_PATH, url.endsWith('/') ? url : `${url}/`)
+  }
+
+  async request(request: WitnessRequest, signal?: AbortSignal): Promise<WitnessAnswer> {
     try {
-      ca = readSmallFile(caFile)
+      return request.kind === 'read' ? await this.#read(request, signal) : await this.#swap(request, signal)
+    } catch (error) {
+      return { kind: 'failed', id: request.id, reason: reasonOf(error, this.#options.timeoutMs) }
+    }
+  }
+
+  close(): void {
+    this.#connections.close()
+  }
+
+  #tls() {
+    try {
+      this.#ca = readSmallFile(this.#options.caFile)
     } catch {
       // The file is being replaced, so keep the previous certificate.
     }
-    return { ca }
+    return { ca: this.#ca }
   }
-  const lastAddress = createLastAddress(new URL(url).hostname.replace(/^\[|\]$/g, ''), addressFile)
-  const connections = createConnections({ server: url, tls, lastAddress })
-  const token = tokenIn(tokenFile)
 
-  async function call(target: URL, init: Init, signal?: AbortSignal) {
-    const shown = await token.current(timeoutMs)
+  async #call(target: URL, init: Init, signal?: AbortSignal) {
+    const { timeoutMs } = this.#options
+    const shown = await this.#token.current(timeoutMs)
     const limit = AbortSignal.timeout(timeoutMs)
-    const within = signal ? AbortSignal.any([signal, limit]) : limit
+    const deadline = signal ? AbortSignal.any([signal, limit]) : limit
     const ask = async (bearer: string) => {
       const headers = {
         ...init.headers,
         authorization: `Bearer ${bearer}`,
         ...(init.body !== undefined && { 'content-type': 'application/json' }),
       }
-      const response = await send(connections, { ...init, url: target.href, headers }, within)
+      const response = await send(this.#connections, { ...init, url: target.href, headers }, deadline)
       // The body is always read, so that the connection can be used again.
       return { response, text: await response.text(MAX_BODY_BYTES) }
     }
     let answer = await ask(shown)
     if (answer.response.status === 401) {
-      const present = await token.again(timeoutMs)
+      const present = await this.#token.reload(timeoutMs)
       if (present !== shown) answer = await ask(present)
     }
     const { response, text } = answer
     return { response, body: () => JSON.parse(text) as unknown }
   }
-  return { call, close: () => connections.close() }
-}
 
-/** @throws the system's error when `caFile` cannot be read. */
-export function createHttpWitness(options: HttpWitnessOptions): WitnessClient {
-  const { url, timeoutMs, reader } = options
-  const { call, close } = createCalls(options)
-  const address = new URL(REGISTER_PATH, url.endsWith('/') ? url : `${url}/`)
-
-  async function read(request: Extract<WitnessRequest, { kind: 'read' }>, signal?: AbortSignal): Promise<WitnessAnswer> {
-    const target = new URL(address)
+  async #read(request: Extract<WitnessRequest, { kind: 'read' }>, signal?: AbortSignal): Promise<WitnessAnswer> {
+    const target = new URL(this.#address)
     target.search = new URLSearchParams({
-      node: reader.node,
-      incarnation: reader.incarnation,
+      node: this.#options.reader.node,
+      incarnation: this.#options.reader.incarnation,
       epoch: String(request.epoch),
       digest: request.digest,
     }).toString()
-    const { response, body } = await call(target, { method: 'GET' }, signal)
+    const { response, body } = await this.#call(target, { method: 'GET' }, signal)
     if (response.status === 404) return { kind: 'failed', id: request.id, reason: unexpected(response).message, isEmpty: true }
     if (response.status !== 200) throw unexpected(response)
     const formats = formatsFrom(response.header(FORMATS_HEADER))
     return { kind: 'register', id: request.id, ...parseReadBody(body()), ...(formats && { formats }) }
   }
 
-  async function swap(request: Extract<WitnessRequest, { kind: 'swap' }>, signal?: AbortSignal): Promise<WitnessAnswer> {
+  async #swap(request: Extract<WitnessRequest, { kind: 'swap' }>, signal?: AbortSignal): Promise<WitnessAnswer> {
     const isFirst = request.expectedVersion === 0
     const headers = isFirst ? { 'if-none-match': '*' } : { 'if-match': etagOf(request.expectedVersion) }
-    const { response, body } = await call(address, { method: 'PUT', headers, body: JSON.stringify(request.register) }, signal)
+    const { response, body } = await this.#call(this.#address, { method: 'PUT', headers, body: JSON.stringify(request.register) }, signal)
     if (response.status === 412) return { kind: 'conflict', id: request.id, ...parseConflictBody(body()) }
     if (response.status !== (isFirst ? 201 : 200)) throw unexpected(response)
     return { kind: 'swapped', id: request.id, ...parseSwapBody(body()) }
-  }
-
-  return {
-    async request(request, signal) {
-      try {
-        return request.kind === 'read' ? await read(request, signal) : await swap(request, signal)
-      } catch (error) {
-        return { kind: 'failed', id: request.id, reason: reasonOf(error, timeoutMs) }
-      }
-    },
-    close,
   }
 }
 
@@ -150,29 +157,38 @@ export function createHttpWitness(options: HttpWitnessOptions): WitnessClient {
 const WAIT_FOR_DNS_MS = 200
 
 /** @param file keeps the address across a restart */
-function createLastAddress(host: string, file?: string): LastAddress {
-  let last = readAddresses(file).get(host)
-  let resolved: readonly string[] = []
-  let pending: Promise<void> | undefined
-  let saved: Promise<unknown> = Promise.resolve()
+class AddressCache implements LastAddress {
+  readonly #host: string
+  readonly #file: string | undefined
+  #last: string | undefined
+  #resolved: readonly string[] = []
+  #pending: Promise<void> | undefined
+  #saved: Promise<unknown> = Promise.resolve()
 
-  const addresses = async (): Promise<readonly string[]> => {
-    // One lookup at a time, because lookups share threads with disk I/O. A late answer serves the next connection.
-    pending ??= dns
-      .lookup(host, { all: true })
-      .then((found) => void (resolved = found.map(({ address }) => address)))
-      .finally(() => (pending = undefined))
-    if (last === undefined) return pending.then(() => resolved)
-    await Promise.race([pending.catch(() => (resolved = [])), sleep(WAIT_FOR_DNS_MS, undefined, { ref: false })])
-    return [...new Set([...resolved, last])]
+  constructor(host: string, file?: string) {
+    this.#host = host
+    this.#file = file
+    this.#last = readAddresses(file).get(host)
   }
-  const answers = async () => (await addresses()).map((address) => ({ address, family: isIP(address) }))
-  return {
-    lookup: (_host, _options, done) => callbackify(answers)(done),
-    onConnected: (address) => {
-      if (address === last || isIP(host) !== 0) return
-      last = address
-      saved = saved.then(() => saveAddresses(file, [[host, address]]))
-    },
+
+  async addresses(): Promise<LookupAddress[]> {
+    return (await this.#resolve()).map((address) => ({ address, family: isIP(address) }))
+  }
+
+  onConnected(address: string): void {
+    if (address === this.#last || isIP(this.#host) !== 0) return
+    this.#last = address
+    this.#saved = this.#saved.then(() => saveAddresses(this.#file, [[this.#host, address]]))
+  }
+
+  async #resolve(): Promise<readonly string[]> {
+    // One lookup at a time, because lookups share threads with disk I/O. A late answer serves the next connection.
+    this.#pending ??= dns
+      .lookup(this.#host, { all: true })
+      .then((found) => void (this.#resolved = found.map(({ address }) => address)))
+      .finally(() => (this.#pending = undefined))
+    if (this.#last === undefined) return this.#pending.then(() => this.#resolved)
+    await Promise.race([this.#pending.catch(() => (this.#resolved = [])), sleep(WAIT_FOR_DNS_MS, undefined, { ref: false })])
+    return [...new Set([...this.#resolved, this.#last])]
   }
 }

@@ -16,19 +16,6 @@ type WriteResult =
   | { readonly kind: 'busy' }
   | { readonly kind: 'failed'; readonly error: DurableError }
 
-export interface RegisterStore {
-  /** Undefined: genesis has not been made. */
-  current(): Register | undefined
-  /** Whether this read is an ack; it is remembered if so. */
-  countRead(register: Register, reader: Reader, epoch: Epoch, digest: string): boolean
-  /** `expected`: the version that is to be replaced, or 'none' where there must not be a register yet. */
-  write(expected: number | 'none', proposed: Omit<Register, 'version'>): Promise<WriteResult>
-  memory(): WitnessMemory
-  /** Set after a write failed partway. The disk's content is then unknown, so nothing more is served. */
-  failure(): DurableError | undefined
-  close(): Promise<void>
-}
-
 const MAX_WAITING = 64
 
 function whyNoSuccessor(before: Membership, after: Membership): string | undefined {
@@ -38,67 +25,90 @@ function whyNoSuccessor(before: Membership, after: Membership): string | undefin
   return undefined
 }
 
-/** @throws DurableError when the state is damaged, lost or locked by another program. */
-export async function openRegisterStore(directory: string, clock: () => number): Promise<RegisterStore> {
-  const store: DurableStore<Register> = await openDurableStore({ directory, name: 'register', parse: parseRegister })
-  const startedAtMs = clock()
-  const ackedAt = new Map<NodeId, { readonly reader: Reader; readonly epoch: Epoch; readonly atMs: number }>()
-  let current = store.loaded.kind === 'value' ? store.loaded.value : undefined
-  let failure: DurableError | undefined
-  let waiting = 0
-  let last: Promise<unknown> = Promise.resolve()
+export class RegisterStore {
+  readonly #store: DurableStore<Register>
+  readonly #clock: () => number
+  readonly #startedAtMs: number
+  readonly #ackedAt = new Map<NodeId, { readonly reader: Reader; readonly epoch: Epoch; readonly atMs: number }>()
+  #current: Register | undefined
+  #failure: DurableError | undefined
+  #waiting = 0
+  #last: Promise<unknown> = Promise.resolve()
 
-  async function write(expected: number | 'none', proposed: Omit<Register, 'version'>): Promise<WriteResult> {
-    if (failure) return { kind: 'failed', error: failure }
-    if (current === undefined) {
-      if (expected !== 'none') return { kind: 'none' }
-    } else if (current.version !== expected) return { kind: 'conflict', register: current }
-    const { incarnation, membership, accepted } = proposed
-    const reason = current && whyNoSuccessor(current.membership, membership)
-    if (reason !== undefined) return { kind: 'refused', reason }
-    const next: Register = { incarnation, version: (current?.version ?? 0) + 1, membership, accepted }
-    try {
-      await store.save(next)
-    } catch (error) {
-      if (!(error instanceof DurableError)) throw error
-      if (error.code !== 'no-space') failure = error
-      return { kind: 'failed', error }
-    }
-    current = next
-    // The membership bounds this map. An ack to an earlier incarnation still counts after a fenced node loses its disk.
-    for (const node of ackedAt.keys()) if (!memberOf(membership, node)) ackedAt.delete(node)
-    return { kind: 'written', version: next.version }
+  private constructor(store: DurableStore<Register>, clock: () => number) {
+    this.#store = store
+    this.#clock = clock
+    this.#startedAtMs = clock()
+    this.#current = store.loaded.kind === 'value' ? store.loaded.value : undefined
   }
 
-  return {
-    current: () => current,
-    countRead(register, reader, epoch, digest) {
-      if (!countsAsAck(register, reader, epoch, digest)) return false
-      ackedAt.set(reader.node, { reader, epoch, atMs: clock() })
-      return true
-    },
-    async write(expected, proposed) {
-      if (waiting >= MAX_WAITING) return { kind: 'busy' }
-      waiting += 1
-      const result = last.then(() => write(expected, proposed))
-      last = result.catch(() => undefined)
-      try {
-        return await result
-      } finally {
-        waiting -= 1
-      }
-    },
-    memory() {
-      const nowMs = clock()
-      return {
-        acks: [...ackedAt.values()].map(({ reader, epoch, atMs }) => ({ ...reader, epoch, agoMs: nowMs - atMs })),
-        startedAgoMs: nowMs - startedAtMs,
-      }
-    },
-    failure: () => failure,
-    async close() {
-      await last
-      await store.close()
-    },
+  /** @throws DurableError when the state is damaged, lost or locked by another program. */
+  static async open(directory: string, clock: () => number): Promise<RegisterStore> {
+    return new RegisterStore(await openDurableStore({ directory, name: 'register', parse: parseRegister }), clock)
+  }
+
+  /** Undefined: genesis has not been made. */
+  current(): Register | undefined {
+    return this.#current
+  }
+
+  /** Whether this read is an ack; it is remembered if so. */
+  countRead(register: Register, reader: Reader, epoch: Epoch, digest: string): boolean {
+    if (!countsAsAck(register, reader, epoch, digest)) return false
+    this.#ackedAt.set(reader.node, { reader, epoch, atMs: this.#clock() })
+    return true
+  }
+
+  /** `expected`: the version that is to be replaced, or 'none' where there must not be a register yet. */
+  async write(expected: number | 'none', proposed: Omit<Register, 'version'>): Promise<WriteResult> {
+    if (this.#waiting >= MAX_WAITING) return { kind: 'busy' }
+    this.#waiting += 1
+    const result = this.#last.then(() => this.#swap(expected, proposed))
+    this.#last = result.catch(() => undefined)
+    try {
+      return await result
+    } finally {
+      this.#waiting -= 1
+    }
+  }
+
+  memory(): WitnessMemory {
+    const nowMs = this.#clock()
+    return {
+      acks: [...this.#ackedAt.values()].map(({ reader, epoch, atMs }) => ({ ...reader, epoch, agoMs: nowMs - atMs })),
+      startedAgoMs: nowMs - this.#startedAtMs,
+    }
+  }
+
+  /** Set after a write failed partway. The disk's content is then unknown, so nothing more is served. */
+  failure(): DurableError | undefined {
+    return this.#failure
+  }
+
+  async close(): Promise<void> {
+    await this.#last
+    await this.#store.close()
+  }
+
+  async #swap(expected: number | 'none', proposed: Omit<Register, 'version'>): Promise<WriteResult> {
+    if (this.#failure) return { kind: 'failed', error: this.#failure }
+    if (this.#current === undefined) {
+      if (expected !== 'none') return { kind: 'none' }
+    } else if (this.#current.version !== expected) return { kind: 'conflict', register: this.#current }
+    const { incarnation, membership, accepted } = proposed
+    const reason = this.#current && whyNoSuccessor(this.#current.membership, membership)
+    if (reason !== undefined) return { kind: 'refused', reason }
+    const next: Register = { incarnation, version: (this.#current?.version ?? 0) + 1, membership, accepted }
+    try {
+      await this.#store.save(next)
+    } catch (error) {
+      if (!(error instanceof DurableError)) throw error
+      if (error.code !== 'no-space') this.#failure = error
+      return { kind: 'failed', error }
+    }
+    this.#current = next
+    // The membership bounds this map. An ack to an earlier incarnation still counts after a fenced node loses its disk.
+    for (const node of this.#ackedAt.keys()) if (!memberOf(membership, node)) this.#ackedAt.delete(node)
+    return { kind: 'written', version: next.version }
   }
 }

@@ -8,7 +8,7 @@ import { readSmallFile, TooLargeError } from '../../lib/disk/files.ts'
 import { listenOn } from '../../lib/http/listen.ts'
 import { SPOKEN } from '../protocol/formats.ts'
 import { epoch as epochOf, incarnation as incarnationOf, nodeId } from '../protocol/ids.ts'
-import { type RegisterStore, openRegisterStore } from './register-store.ts'
+import { RegisterStore } from './register-store.ts'
 import { etagOf, FORMATS_HEADER, formatsText, MAX_BODY_BYTES, parseProposed, REGISTER_PATH, versionOfEtag } from './register.ts'
 
 const SILENT: WitnessLog = { info: () => undefined, warn: () => undefined, error: () => undefined }
@@ -19,12 +19,6 @@ export interface WitnessOptions {
   readonly tlsKeyFile: string
   readonly tokenFile: string
   readonly stateDirectory: string
-}
-
-export interface RunningWitness {
-  readonly port: number
-  /** Finishes the requests in progress, then closes. */
-  stop(): Promise<void>
 }
 
 const MIN_TOKEN_LENGTH = 16
@@ -63,68 +57,87 @@ function readToken(file: string): Buffer {
   return digest(token)
 }
 
-const stampOf = (files: readonly string[]): string =>
-  files.map((file) => statSync(file, { throwIfNoEntry: false })?.mtimeMs ?? '-').join(' ')
+const stampOf = ({ tlsCertFile, tlsKeyFile, tokenFile }: WitnessOptions): string =>
+  [tlsCertFile, tlsKeyFile, tokenFile].map((file) => statSync(file, { throwIfNoEntry: false })?.mtimeMs ?? '-').join(' ')
 
-/**
- * Starts the witness and serves until it is stopped.
- *
- * @throws WitnessStartError for files of the configuration, DurableError for the state, the system's error for the port.
- */
-export async function runWitness(configuration: WitnessOptions, log: WitnessLog = SILENT): Promise<RunningWitness> {
-  const { listen, tlsCertFile, tlsKeyFile, tokenFile, stateDirectory } = configuration
-  const tls = () => ({
-    cert: readSecretFile('tlsCertFile', tlsCertFile),
-    key: readSecretFile('tlsKeyFile', tlsKeyFile),
-    minVersion: 'TLSv1.2' as const,
-  })
-  let token = readToken(tokenFile)
-  const firstTls = tls()
-  const register = await openRegisterStore(stateDirectory, () => performance.now())
-  let expiresAt = expiryOf(firstTls.cert)
-  const metrics = witnessMetrics(() => (expiresAt - Date.now()) / 1_000)
-  // Digests have one length, so the comparison's time shows nothing of the token.
-  const isToken = (shown: string): boolean => timingSafeEqual(digest(shown), token)
-  const served = { register, metrics, isToken, log }
-  const server = createServer({ ...firstTls, maxHeaderSize: 16_384, handshakeTimeout: HANDSHAKE_MS }, (request, response) => {
-    serve(served, request, response).catch((error: unknown) => {
-      log.error({ err: error }, 'a request failed')
-      if (!response.headersSent) refuse(response, 500, 'internal error: see the witness’s log')
-      else response.destroy()
+const readTls = ({ tlsCertFile, tlsKeyFile }: WitnessOptions) => ({
+  cert: readSecretFile('tlsCertFile', tlsCertFile),
+  key: readSecretFile('tlsKeyFile', tlsKeyFile),
+  minVersion: 'TLSv1.2' as const,
+})
+
+export class WitnessServer {
+  /** Set by `start`. */
+  port = 0
+  readonly #options: WitnessOptions
+  readonly #served: Served
+  readonly #server: Server
+  #token: Buffer
+  #expiresAt: number
+  #stamp = ''
+  #timer: NodeJS.Timeout | undefined
+
+  private constructor(options: WitnessOptions, log: WitnessLog, token: Buffer, tls: ReturnType<typeof readTls>, register: RegisterStore) {
+    this.#options = options
+    this.#token = token
+    this.#expiresAt = expiryOf(tls.cert)
+    const metrics = new WitnessMetrics(() => (this.#expiresAt - Date.now()) / 1_000)
+    // Digests have one length, so the comparison's time shows nothing of the token.
+    this.#served = { register, metrics, log, isToken: (shown) => timingSafeEqual(digest(shown), this.#token) }
+    const server = createServer({ ...tls, maxHeaderSize: 16_384, handshakeTimeout: HANDSHAKE_MS }, (request, response) => {
+      serve(this.#served, request, response).catch((error: unknown) => {
+        log.error({ err: error }, 'a request failed')
+        if (!response.headersSent) refuse(response, 500, 'internal error: see the witness’s log')
+        else response.destroy()
+      })
     })
-  })
-  server.maxConnections = MAX_CONNECTIONS
-  limitSources(server)
-  server.headersTimeout = 10_000
-  server.requestTimeout = 20_000
-  server.keepAliveTimeout = 60_000
-  server.on('tlsClientError', () => metrics.count('tls-failed'))
-  let port: number
-  try {
-    port = await listenOn(server, listen)
-  } catch (error) {
-    await register.close()
-    throw error
+    server.maxConnections = MAX_CONNECTIONS
+    limitSources(server)
+    server.headersTimeout = 10_000
+    server.requestTimeout = 20_000
+    server.keepAliveTimeout = 60_000
+    server.on('tlsClientError', () => metrics.count('tls-failed'))
+    this.#server = server
   }
-  const stopReloading = whenChanged([tlsCertFile, tlsKeyFile, tokenFile], () => {
+
+  /** @throws WitnessStartError for files of the configuration, DurableError for the state, the system's error for the port. */
+  static async start(options: WitnessOptions, log: WitnessLog = SILENT): Promise<WitnessServer> {
+    const token = readToken(options.tokenFile)
+    const tls = readTls(options)
+    const register = await RegisterStore.open(options.stateDirectory, () => performance.now())
+    const witness = new WitnessServer(options, log, token, tls, register)
     try {
-      token = readToken(tokenFile)
-      const next = tls()
-      server.setSecureContext(next)
-      expiresAt = expiryOf(next.cert)
-      log.info({}, 'certificate and token were read again')
+      witness.port = await listenOn(witness.#server, options.listen)
     } catch (error) {
-      log.warn({ err: error }, 'certificate or token changed and could not be read: the ones before stay in use')
-    }
-  })
-  log.info({ host: listen.host, port, version: register.current()?.version ?? 0 }, 'witness serves')
-  return {
-    port,
-    async stop() {
-      stopReloading()
-      await closed(server)
       await register.close()
-    },
+      throw error
+    }
+    witness.#stamp = stampOf(options)
+    witness.#timer = setInterval(() => witness.#reloadIfChanged(), RELOAD_EVERY_MS).unref()
+    log.info({ host: options.listen.host, port: witness.port, version: register.current()?.version ?? 0 }, 'witness serves')
+    return witness
+  }
+
+  /** Finishes the requests in progress, then closes. */
+  async stop(): Promise<void> {
+    clearInterval(this.#timer)
+    await closed(this.#server)
+    await this.#served.register.close()
+  }
+
+  #reloadIfChanged(): void {
+    const stamp = stampOf(this.#options)
+    if (stamp === this.#stamp) return
+    this.#stamp = stamp
+    try {
+      this.#token = readToken(this.#options.tokenFile)
+      const tls = readTls(this.#options)
+      this.#server.setSecureContext(tls)
+      this.#expiresAt = expiryOf(tls.cert)
+      this.#served.log.info({}, 'certificate and token were read again')
+    } catch (error) {
+      this.#served.log.warn({ err: error }, 'certificate or token changed and could not be read: the ones before stay in use')
+    }
   }
 }
 
@@ -146,19 +159,6 @@ function limitSources(server: Server): void {
       else open.set(source, left)
     })
   })
-}
-
-/** @returns a function that stops watching */
-function whenChanged(files: readonly string[], reload: () => void): () => void {
-  let stamp = stampOf(files)
-  const timer = setInterval(() => {
-    const now = stampOf(files)
-    if (now === stamp) return
-    stamp = now
-    reload()
-  }, RELOAD_EVERY_MS)
-  timer.unref()
-  return () => clearInterval(timer)
 }
 
 function closed(server: Server): Promise<void> {
@@ -297,36 +297,38 @@ async function write({ register, metrics, log }: Served, request: IncomingMessag
 const OUTCOMES = ['counted', 'uncounted', 'written', 'conflict', 'none', 'refused', 'busy', 'failed', 'unauthorized', 'tls-failed'] as const
 type WitnessOutcome = (typeof OUTCOMES)[number]
 
-export interface WitnessMetrics {
-  count(outcome: WitnessOutcome): void
-  text(register: Pick<RegisterStore, 'current' | 'failure'>): string
-}
-
 /** @param certificateSecondsLeft negative if the certificate has expired */
-export function witnessMetrics(certificateSecondsLeft: () => number): WitnessMetrics {
-  const counts = new Map<WitnessOutcome, number>(OUTCOMES.map((outcome) => [outcome, 0]))
-  return {
-    count: (outcome) => void counts.set(outcome, (counts.get(outcome) ?? 0) + 1),
-    text(register) {
-      const current = register.current()
-      return [
-        '# HELP roomfence_witness_requests_total Requests by outcome: reads counted as an ack or not, writes, refusals.',
-        '# TYPE roomfence_witness_requests_total counter',
-        ...[...counts].map(([outcome, count]) => `roomfence_witness_requests_total{outcome="${outcome}"} ${count}`),
-        '# HELP roomfence_witness_register_version Version of the register; 0 before genesis.',
-        '# TYPE roomfence_witness_register_version gauge',
-        `roomfence_witness_register_version ${current?.version ?? 0}`,
-        '# HELP roomfence_witness_epoch Epoch of the membership in the register; -1 before genesis.',
-        '# TYPE roomfence_witness_epoch gauge',
-        `roomfence_witness_epoch ${current?.membership.epoch ?? -1}`,
-        '# HELP roomfence_witness_healthy 1 while the register can be served, 0 after its disk failed.',
-        '# TYPE roomfence_witness_healthy gauge',
-        `roomfence_witness_healthy ${register.failure() ? 0 : 1}`,
-        '# HELP roomfence_witness_certificate_remaining_seconds How long agents still believe the certificate of the witness.',
-        '# TYPE roomfence_witness_certificate_remaining_seconds gauge',
-        `roomfence_witness_certificate_remaining_seconds ${Math.round(certificateSecondsLeft())}`,
-        '',
-      ].join('\n')
-    },
+export class WitnessMetrics {
+  readonly #certificateSecondsLeft: () => number
+  readonly #counts = new Map<WitnessOutcome, number>(OUTCOMES.map((outcome) => [outcome, 0]))
+
+  constructor(certificateSecondsLeft: () => number) {
+    this.#certificateSecondsLeft = certificateSecondsLeft
+  }
+
+  count(outcome: WitnessOutcome): void {
+    this.#counts.set(outcome, (this.#counts.get(outcome) ?? 0) + 1)
+  }
+
+  text(register: Pick<RegisterStore, 'current' | 'failure'>): string {
+    const current = register.current()
+    return [
+      '# HELP roomfence_witness_requests_total Requests by outcome: reads counted as an ack or not, writes, refusals.',
+      '# TYPE roomfence_witness_requests_total counter',
+      ...[...this.#counts].map(([outcome, count]) => `roomfence_witness_requests_total{outcome="${outcome}"} ${count}`),
+      '# HELP roomfence_witness_register_version Version of the register; 0 before genesis.',
+      '# TYPE roomfence_witness_register_version gauge',
+      `roomfence_witness_register_version ${current?.version ?? 0}`,
+      '# HELP roomfence_witness_epoch Epoch of the membership in the register; -1 before genesis.',
+      '# TYPE roomfence_witness_epoch gauge',
+      `roomfence_witness_epoch ${current?.membership.epoch ?? -1}`,
+      '# HELP roomfence_witness_healthy 1 while the register can be served, 0 after its disk failed.',
+      '# TYPE roomfence_witness_healthy gauge',
+      `roomfence_witness_healthy ${register.failure() ? 0 : 1}`,
+      '# HELP roomfence_witness_certificate_remaining_seconds How long agents still believe the certificate of the witness.',
+      '# TYPE roomfence_witness_certificate_remaining_seconds gauge',
+      `roomfence_witness_certificate_remaining_seconds ${Math.round(this.#certificateSecondsLeft())}`,
+      '',
+    ].join('\n')
   }
 }

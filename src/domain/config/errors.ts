@@ -28,7 +28,7 @@ export class ConfigurationError extends Error {
 
 /** Fields whose wrong value may be a secret that was put there by mistake. */
 const SECRET = /key|token|secret|password|credential|connection/i
-const LONGEST = 80
+const MAX_LENGTH = 80
 
 export function shown(path: string, value: unknown): string {
   if (value === undefined) return 'nothing'
@@ -38,5 +38,5 @@ export function shown(path: string, value: unknown): string {
   if (Array.isArray(value)) return `a list of ${value.length}`
   if (typeof value === 'object') return 'a mapping'
   const text = JSON.stringify(typeof value === 'string' ? value.replace(/\/\/.*@/, '//(not shown)@') : value) ?? typeof value
-  return text.length > LONGEST ? `${text.slice(0, LONGEST)}… (${text.length} characters)` : text
+  return text.length > MAX_LENGTH ? `${text.slice(0, MAX_LENGTH)}… (${text.length} characters)` : text
 }

@@ -9,61 +9,61 @@ type Timings = Configuration['timings']
 
 interface TimingRule {
   readonly field: keyof Timings
-  readonly isKept: (timings: Timings) => boolean
+  readonly holds: (timings: Timings) => boolean
   readonly allowed: (timings: Timings) => string
 }
 
 const TIMING_RULES: readonly TimingRule[] = [
   {
     field: 'permitMs',
-    isKept: (t) => t.permitMs >= 4 * t.heartbeatMs,
+    holds: (t) => t.permitMs >= 4 * t.heartbeatMs,
     allowed: (t) => `at least 4 * timings.heartbeatMs = ${4 * t.heartbeatMs}: a few lost heartbeats must not pause a node`,
   },
   {
     field: 'detectMs',
-    isKept: (t) => t.detectMs >= 3 * t.heartbeatMs,
+    holds: (t) => t.detectMs >= 3 * t.heartbeatMs,
     allowed: (t) => `at least 3 * timings.heartbeatMs = ${3 * t.heartbeatMs}: one or two lost heartbeats must not cause a fence`,
   },
   {
     field: 'detectMs',
-    isKept: (t) => t.detectMs < t.permitMs,
+    holds: (t) => t.detectMs < t.permitMs,
     allowed: (t) => `less than timings.permitMs = ${t.permitMs}: the room that is cut off must be suspected before its permit ends anyway`,
   },
   {
     field: 'detectNodeMs',
-    isKept: (t) => t.detectNodeMs >= t.detectMs,
+    holds: (t) => t.detectNodeMs >= t.detectMs,
     allowed: (t) => `at least timings.detectMs = ${t.detectMs}: a single node is suspected later than a room`,
   },
   {
     field: 'detectHostMs',
-    isKept: ({ detectHostMs, permitMs, detectNodeMs }) =>
+    holds: ({ detectHostMs, permitMs, detectNodeMs }) =>
       detectHostMs === undefined || (detectHostMs >= permitMs && detectHostMs <= detectNodeMs),
     allowed: (t) =>
       `from timings.permitMs = ${t.permitMs} to timings.detectNodeMs = ${t.detectNodeMs}: a node that is cut off runs its VMs until its permit ends`,
   },
   {
     field: 'arbitrationDelayMs',
-    isKept: (t) => t.arbitrationDelayMs < t.permitMs,
+    holds: (t) => t.arbitrationDelayMs < t.permitMs,
     allowed: (t) => `less than timings.permitMs = ${t.permitMs}: a room that waits longer loses its permit before it asks the witness`,
   },
   {
     field: 'lingerMs',
-    isKept: (t) => t.lingerMs >= 2 * t.heartbeatMs,
+    holds: (t) => t.lingerMs >= 2 * t.heartbeatMs,
     allowed: (t) => `at least 2 * timings.heartbeatMs = ${2 * t.heartbeatMs}: a change in progress needs that long`,
   },
   {
     field: 'lateMs',
-    isKept: (t) => t.lateMs < t.detectMs,
+    holds: (t) => t.lateMs < t.detectMs,
     allowed: (t) => `less than timings.detectMs = ${t.detectMs}: an agent that slept through the silence must notice`,
   },
   {
     field: 'witnessRecentMs',
-    isKept: (t) => t.witnessRecentMs < t.witnessShiftMs,
+    holds: (t) => t.witnessRecentMs < t.witnessShiftMs,
     allowed: (t) => `less than timings.witnessShiftMs = ${t.witnessShiftMs}: else a vote shift is always vetoed`,
   },
   {
     field: 'witnessRecentMs',
-    isKept: (t) => t.witnessRecentMs >= 2 * t.witnessReadMs,
+    holds: (t) => t.witnessRecentMs >= 2 * t.witnessReadMs,
     allowed: (t) => `at least 2 * timings.witnessReadMs = ${2 * t.witnessReadMs}: one lost read must not move votes`,
   },
 ]
@@ -81,7 +81,7 @@ function repeated(values: readonly string[]): readonly number[] {
 }
 
 export function timingProblems(timings: Timings, witness: Configuration['witness']): readonly Problem[] {
-  const problems: Problem[] = TIMING_RULES.filter((rule) => !rule.isKept(timings)).map((rule) => ({
+  const problems: Problem[] = TIMING_RULES.filter((rule) => !rule.holds(timings)).map((rule) => ({
     path: `timings.${rule.field}`,
     seen: String(timings[rule.field]),
     allowed: rule.allowed(timings),

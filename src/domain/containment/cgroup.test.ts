@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, expect, test } from 'vitest'
-import { cgroupGrip } from './cgroup.ts'
+import { CgroupControl } from './cgroup.ts'
 
 const root = mkdtempSync(join(tmpdir(), 'roomfence-cgroup-'))
 afterEach(() => {
@@ -15,7 +15,7 @@ const make = (name: string, files: Readonly<Record<string, string>>) => {
   for (const [file, text] of Object.entries(files)) writeFileSync(join(root, name, file), text)
 }
 
-test('names the containers in the way, how many processes they have, and how long these wait for I/O', async () => {
+test('an unverified kill names the remaining containers, their process counts and their I/O wait', async () => {
   const pod = 'kubepods/podone'
   make(pod, { 'cgroup.events': 'populated 1\nfrozen 0\n', 'cgroup.procs': '' })
   make(`${pod}/calm`, { 'cgroup.events': 'populated 1\nfrozen 1\n', 'cgroup.procs': '0\n' })
@@ -24,20 +24,20 @@ test('names the containers in the way, how many processes they have, and how lon
     'cgroup.procs': '0\n0\n',
     'io.pressure': 'some avg10=97.50 avg60=40.00 avg300=9.00 total=1\nfull avg10=90.00 avg60=1.00 avg300=1.00 total=1\n',
   })
-  const grip = cgroupGrip(root)
-  await grip.survey()
+  const control = new CgroupControl(root)
+  await control.survey()
   const workload = { podUid: 'one', directory: '', volumePaths: [] }
-  expect(await grip.whyNotGone(workload)).toMatch(
+  expect(await control.whyNotGone(workload)).toMatch(
     /does not say populated 0; in the way: calm \(1 processes\), stuck \(2 processes, 97\.50 % of the last 10 s waiting for I\/O\)$/,
   )
 })
 
 test('a pod is paused once its freeze is set, although a task still waits for I/O', async () => {
   make('kubepods/podone', { 'cgroup.events': 'populated 1\nfrozen 0\n', 'cgroup.freeze': '0\n' })
-  const grip = cgroupGrip(root)
-  await grip.survey()
+  const control = new CgroupControl(root)
+  await control.survey()
   const workload = { podUid: 'one', directory: '', volumePaths: [] }
-  expect(await grip.whyNotPaused(workload)).toMatch(/cgroup.freeze is not set$/)
-  await grip.pause(workload)
-  expect(await grip.whyNotPaused(workload)).toBeUndefined()
+  expect(await control.whyNotPaused(workload)).toMatch(/cgroup.freeze is not set$/)
+  await control.pause(workload)
+  expect(await control.whyNotPaused(workload)).toBeUndefined()
 })

@@ -1,7 +1,7 @@
 /** Pausing and killing pods through cgroup v2: `cgroup.freeze` and `cgroup.kill` (Linux 5.14 or newer). Adapter. */
 import { access, readdir, readFile, writeFile } from 'node:fs/promises'
 import { basename, join } from 'node:path'
-import type { Grip } from './verification.ts'
+import type { ProcessControl } from './verification.ts'
 import type { Workload } from './workloads.ts'
 
 // Finds and reads the kubelet's cgroup v2 tree.
@@ -103,55 +103,77 @@ const whenGone =
 const LEAST_START_USEC = 10_000
 const EMPTY = /^populated 0$/m
 
-export function cgroupGrip(cgroupRoot: string): Grip {
-  let surveyed: ReadonlyMap<string, readonly string[]> | undefined
-  const cgroupsOf = ({ podUid }: Workload): readonly string[] => {
-    if (surveyed === undefined) throw new Error('the cgroups have not been looked for yet')
-    return surveyed.get(podUid) ?? []
+export class CgroupControl implements ProcessControl {
+  readonly #cgroupRoot: string
+  #surveyed: ReadonlyMap<string, readonly string[]> | undefined
+
+  constructor(cgroupRoot: string) {
+    this.#cgroupRoot = cgroupRoot
   }
-  const inEach = async (workload: Workload, work: (directory: string) => Promise<void>) => {
-    for (const directory of cgroupsOf(workload)) await work(directory)
+
+  pause(workload: Workload): Promise<void> {
+    return this.#inEach(workload, (directory) => write(directory, 'cgroup.freeze', '1'))
   }
-  const firstReason = async (workload: Workload, reason: (directory: string) => Promise<string | undefined>) => {
-    for (const directory of cgroupsOf(workload)) {
+
+  // A task with a pending freeze runs no user code. `frozen 1` would never come while one waits for a suspended DRBD device, and what the
+  // kernel can still write for it is judged by the open volumes.
+  whyNotPaused(workload: Workload): Promise<string | undefined> {
+    return this.#firstReason(workload, async (directory) => {
+      const freeze = await read(directory, 'cgroup.freeze')
+      return freeze === undefined || freeze.trim() === '1' ? undefined : `${directory}/cgroup.freeze is not set`
+    })
+  }
+
+  resume(workload: Workload): Promise<void> {
+    return this.#inEach(workload, (directory) => write(directory, 'cgroup.freeze', '0'))
+  }
+
+  kill(workload: Workload): Promise<void> {
+    return this.#inEach(workload, async (directory) => {
+      // The cgroup stays frozen, so containers that the kubelet restarts cannot run.
+      await write(directory, 'cgroup.freeze', '1')
+      await write(directory, 'cgroup.kill', '1')
+    })
+  }
+
+  whyNotGone(workload: Workload): Promise<string | undefined> {
+    return this.#firstReason(workload, async (directory) => {
+      const events = await read(directory, 'cgroup.events')
+      if (events === undefined || EMPTY.test(events)) return undefined
+      return `${directory}/cgroup.events does not say populated 0${await whoIsInTheWay(directory)}`
+    })
+  }
+
+  async mayHaveRun(workload: Workload): Promise<boolean | undefined> {
+    const usages = await Promise.all(
+      this.#cgroupsOf(workload).map(async (directory) =>
+        Number(/^usage_usec (\d+)$/m.exec((await read(directory, 'cpu.stat')) ?? '')?.[1]),
+      ),
+    )
+    // An unreadable counter counts as having run.
+    return usages.length === 0 ? undefined : !usages.every((usage) => usage < LEAST_START_USEC)
+  }
+
+  async survey(): Promise<string | undefined> {
+    this.#surveyed = await podCgroups(this.#cgroupRoot)
+    return whyUnusable(this.#cgroupRoot)
+  }
+
+  #cgroupsOf({ podUid }: Workload): readonly string[] {
+    if (this.#surveyed === undefined) throw new Error('the cgroups have not been looked for yet')
+    return this.#surveyed.get(podUid) ?? []
+  }
+
+  async #inEach(workload: Workload, work: (directory: string) => Promise<void>) {
+    for (const directory of this.#cgroupsOf(workload)) await work(directory)
+  }
+
+  async #firstReason(workload: Workload, reason: (directory: string) => Promise<string | undefined>) {
+    for (const directory of this.#cgroupsOf(workload)) {
       const found = await reason(directory)
       if (found !== undefined) return found
     }
     return undefined
-  }
-  return {
-    pause: (workload) => inEach(workload, (directory) => write(directory, 'cgroup.freeze', '1')),
-    // A task with a pending freeze runs no user code. `frozen 1` would never come while one waits for a suspended DRBD device, and what the
-    // kernel can still write for it is judged by the open volumes.
-    whyNotPaused: (workload) =>
-      firstReason(workload, async (directory) => {
-        const freeze = await read(directory, 'cgroup.freeze')
-        return freeze === undefined || freeze.trim() === '1' ? undefined : `${directory}/cgroup.freeze is not set`
-      }),
-    resume: (workload) => inEach(workload, (directory) => write(directory, 'cgroup.freeze', '0')),
-    kill: (workload) =>
-      inEach(workload, async (directory) => {
-        // The cgroup stays frozen, so containers that the kubelet restarts cannot run.
-        await write(directory, 'cgroup.freeze', '1')
-        await write(directory, 'cgroup.kill', '1')
-      }),
-    whyNotGone: (workload) =>
-      firstReason(workload, async (directory) => {
-        const events = await read(directory, 'cgroup.events')
-        if (events === undefined || EMPTY.test(events)) return undefined
-        return `${directory}/cgroup.events does not say populated 0${await whoIsInTheWay(directory)}`
-      }),
-    mayHaveRun: async (workload) => {
-      const usages = await Promise.all(
-        cgroupsOf(workload).map(async (directory) => Number(/^usage_usec (\d+)$/m.exec((await read(directory, 'cpu.stat')) ?? '')?.[1])),
-      )
-      // An unreadable counter counts as having run.
-      return usages.length === 0 ? undefined : !usages.every((usage) => usage < LEAST_START_USEC)
-    },
-    survey: async () => {
-      surveyed = await podCgroups(cgroupRoot)
-      return whyUnusable(cgroupRoot)
-    },
   }
 }
 

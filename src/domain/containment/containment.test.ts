@@ -75,7 +75,7 @@ const isStill = async (file: string): Promise<void> => {
 /** Time that passes by looks and not by the clock: some thirty of them, each with all the time that a slow host needs. */
 const fewLooks = () => {
   let askedTimes = 0
-  return { killWithinMs: 200_000, nowMs: () => ++askedTimes * 2000 }
+  return { killTimeoutMs: 200_000, nowMs: () => ++askedTimes * 2000 }
 }
 const containmentOf = (options: Partial<ContainmentOptions> = {}, configuration: Partial<ContainmentConfiguration> = {}): Containment => {
   const containment = new Containment(
@@ -87,19 +87,19 @@ const containmentOf = (options: Partial<ContainmentOptions> = {}, configuration:
       localDrivers: [],
       ...configuration,
     },
-    { killWithinMs: 20_000, lookEveryMs: 600_000, nowMs, onBreach: () => undefined, ...options },
+    { killTimeoutMs: 20_000, lookEveryMs: 600_000, nowMs, onBreach: () => undefined, ...options },
   )
   containments.push(containment)
   return containment
 }
 
 describe('containment by process group', () => {
-  test('is not verified where there is no kubelet directory: what runs here is unknown, not nothing', async () => {
+  test('is not verified if the kubelet directory is missing', async () => {
     const result = await containmentOf({ ...fewLooks() }, { kubeletDirectory: join(folder, 'elsewhere') }).pause()
     expect(result).toMatchObject({ isVerified: false, unverified: [{ podUid: 'node', reason: expect.stringMatching(/ENOENT/) }] })
   })
 
-  test('pauses every process of each pod, resumes them where they stood, and kills them', async () => {
+  test('pauses, resumes and kills every process of each pod', async () => {
     const files = [startPod(UID), startPod('second')]
     for (const file of files) await writes(file)
     const containment = containmentOf()
@@ -137,7 +137,7 @@ describe('containment by process group', () => {
     expect(containment.hasPausedVolumes()).toBe(false)
   })
 
-  test('finds the pods that have processes, paused ones among them', async () => {
+  test('finds the pods that have processes, including paused ones', async () => {
     const file = startPod(UID)
     await writes(file)
     makePod('without-processes')
@@ -148,7 +148,7 @@ describe('containment by process group', () => {
     expect(await containment.pods.alive()).toEqual([])
   })
 
-  test('kills what is paused', async () => {
+  test('kills paused pods', async () => {
     const file = startPod(UID)
     await writes(file)
     const containment = containmentOf()
@@ -157,7 +157,7 @@ describe('containment by process group', () => {
     await isStill(file)
   })
 
-  test('does not resume without a permit, and pauses again what ran when the permit went', async () => {
+  test('does not resume without a permit, and pauses again if the permit ends during a resume', async () => {
     const files = [startPod('first'), startPod('second')]
     for (const file of files) await writes(file)
     const containment = containmentOf()
@@ -168,7 +168,7 @@ describe('containment by process group', () => {
     for (const good of [2, 3]) {
       let asked = 0
       const resumed = await containment.resume(() => ++asked <= good)
-      expect(resumed, String(good)).toMatchObject({ isResumed: false, again: { isVerified: true } })
+      expect(resumed, String(good)).toMatchObject({ isResumed: false, recontained: { isVerified: true } })
       for (const file of files) await isStill(file)
     }
     expect(containment.state()).toBe('paused')
@@ -184,7 +184,7 @@ describe('containment by process group', () => {
     await writes(exempt)
   })
 
-  test('says so at a later look when what was contained no longer is', async () => {
+  test('reports a breach that a later check finds', async () => {
     const breaches: ContainmentResult[] = []
     const containment = containmentOf({ lookEveryMs: 20, ...fewLooks(), onBreach: (result) => breaches.push(result) })
     expect(await containment.pause()).toMatchObject({ isVerified: true })
@@ -194,7 +194,7 @@ describe('containment by process group', () => {
     expect(breaches[0]?.unverified).toMatchObject([{ podUid: UID, reason: expect.stringMatching(/must be a process group above 1/) }])
   })
 
-  test('says so at a later look when what was not contained in time has become so', async () => {
+  test('reports a late containment when a later check verifies it', async () => {
     const verified: string[] = []
     const containment = containmentOf({ lookEveryMs: 20, ...fewLooks(), onVerified: (wanted) => verified.push(wanted) })
     makePod(UID)
@@ -205,7 +205,7 @@ describe('containment by process group', () => {
     await until(() => expect(verified).toContain('killed'))
   })
 
-  test('never signals everybody, init or itself', async () => {
+  test('never signals all processes, init or itself', async () => {
     makePod(UID)
     const own = readFileSync('/proc/self/stat', 'utf8')
       .replace(/^.*\) /, '')
@@ -216,7 +216,7 @@ describe('containment by process group', () => {
     }
   })
 
-  test('a kill cuts a pause short', async () => {
+  test('a kill supersedes a pending pause', async () => {
     const file = startPod(UID)
     await writes(file)
     const containment = containmentOf()
@@ -247,7 +247,7 @@ describe('containment by process group', () => {
     expect(await containmentOf().kill()).toMatchObject({ isVerified: true })
   })
 
-  test('a process that was stopped in the middle of starting another one gets there, and is then paused', async (context) => {
+  test('a process that is stopped between vfork and exec reaches the exec, and is then paused', async (context) => {
     context.skip(!(await startVfork("sleep 1; exec 'sleep', '1000'")), noVfork)
     expect(await containmentOf().pause()).toMatchObject({ isVerified: true })
   })
@@ -281,7 +281,7 @@ describe('a kill with DRBD', () => {
     return { drbd, commands }
   }
 
-  test('demotes what is Primary and believes only the role that it reads afterwards', async () => {
+  test('demotes each Primary, and trusts only the role that it reads back', async () => {
     const obedient = drbdThat(true)
     expect(await containmentOf({ drbd: obedient.drbd }).kill()).toMatchObject({ isVerified: true })
     // A mount still holds the forced Secondary open.
@@ -336,7 +336,7 @@ describe.skipIf(parentCgroup === undefined)('containment by cgroup v2', () => {
     await isStill(file)
   })
 
-  test('what is born into a killed pod is born frozen, and dies at the next look', async () => {
+  test('a process that joins a killed pod starts frozen, and is killed at the next check', async () => {
     const { file, container } = await startIn('systemd')
     await writes(file)
     const containment = containmentOf({}, { form: 'cgroup', cgroupRoot: root })
@@ -349,7 +349,7 @@ describe.skipIf(parentCgroup === undefined)('containment by cgroup v2', () => {
     expect(readFileSync(join(container, 'cgroup.events'), 'utf8')).toMatch(/populated 0/)
   })
 
-  test('of a pod on a mounted file system is verified where it was held from its first moment, not where it has run', async () => {
+  test('of a pod with a mounted file system is verified only if the pod was held before it ever ran', async () => {
     const { container } = await startIn('systemd')
     const mounted = { kernelFiles: mountNfs(folder, podDirectory(UID)), isHeldSinceBoot: true }
     const containment = containmentOf(mounted, { form: 'cgroup', cgroupRoot: root })
@@ -368,7 +368,7 @@ describe.skipIf(parentCgroup === undefined)('containment by cgroup v2', () => {
     expect(await again.kill()).toMatchObject({ isVerified: true })
   })
 
-  test('is not verified where the kubelet has no cgroup, or the root is none', async () => {
+  test('is not verified if the kubelet has no cgroup, or the root is not a cgroup', async () => {
     makePod(UID)
     mkdirSync(root, { recursive: true })
     const pauseIn = (cgroupRoot: string) => containmentOf({ ...fewLooks() }, { form: 'cgroup', cgroupRoot }).pause()

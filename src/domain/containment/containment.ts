@@ -1,15 +1,15 @@
 /** Pauses, resumes and kills workloads, and applies the same to pods that start later. Adapter. */
-import { createTurns } from '../../lib/time/poll.ts'
-import { cgroupGrip } from './cgroup.ts'
+import { Semaphore } from '../../lib/time/poll.ts'
+import { CgroupControl } from './cgroup.ts'
 import type { ContainmentConfiguration } from './pod-visibility.ts'
 import { Pods, type PodsOptions } from './pods.ts'
-import { processGroupGrip } from './process-group.ts'
+import { ProcessGroupControl } from './process-group.ts'
 import { type ContainmentResult, type Unverified, verified } from './verification.ts'
-import { foldersOfPods, watchFolders } from './watch-folders.ts'
+import { foldersOfPods, FolderWatch } from './watch-folders.ts'
 
 export interface ContainmentOptions extends PodsOptions {
   /** The deadline for verifying a pause or kill. */
-  readonly killWithinMs: number
+  readonly killTimeoutMs: number
   /** How often a contained node is checked for pods that the kubelet has started. */
   readonly lookEveryMs: number
   readonly nowMs: () => number
@@ -22,10 +22,10 @@ export interface ContainmentOptions extends PodsOptions {
 export type ContainmentState = 'free' | 'paused' | 'killed'
 
 export interface Resumed {
-  /** False if the permit ended meanwhile. Everything is then contained again, with the result in `again`. */
+  /** False if the permit ended meanwhile. Everything is then contained again, with the result in `recontained`. */
   readonly isResumed: boolean
   readonly failed: readonly Unverified[]
-  readonly again: ContainmentResult | undefined
+  readonly recontained: ContainmentResult | undefined
 }
 
 /** Repeated calls share a result. A pause never weakens a kill, and a kill supersedes a pending pause. No call rejects. */
@@ -33,7 +33,7 @@ export class Containment {
   readonly pods: Pods
   readonly #options: ContainmentOptions
   /** One pass runs at a time. */
-  readonly #inTurn = createTurns(1)
+  readonly #semaphore = new Semaphore(1)
   readonly #timer: NodeJS.Timeout
   readonly #watching = new AbortController()
   #pendingPasses = 0
@@ -43,7 +43,7 @@ export class Containment {
   #underWay: { readonly wanted: ContainmentState; readonly result: Promise<ContainmentResult> } | undefined
 
   constructor(configuration: ContainmentConfiguration, options: ContainmentOptions) {
-    const control = configuration.form === 'cgroup' ? cgroupGrip(configuration.cgroupRoot) : processGroupGrip()
+    const control = configuration.form === 'cgroup' ? new CgroupControl(configuration.cgroupRoot) : new ProcessGroupControl()
     this.pods = new Pods(control, configuration, options)
     this.#options = options
     void this.pods.notice()
@@ -69,15 +69,15 @@ export class Containment {
     const asked = this.#latest
     return this.#pass(async () => {
       // A later call supersedes this one.
-      if (this.#latest !== asked || !mayResume()) return { isResumed: false, failed: [], again: undefined }
+      if (this.#latest !== asked || !mayResume()) return { isResumed: false, failed: [], recontained: undefined }
       const mine = ++this.#latest
       const before = this.#state
       this.#state = 'free'
       this.#watching.abort()
       const { isResumed, failed } = await this.pods.thaw(() => this.#latest === mine && mayResume())
-      if (isResumed || this.#latest !== mine) return { isResumed, failed, again: undefined }
+      if (isResumed || this.#latest !== mine) return { isResumed, failed, recontained: undefined }
       this.#state = before === 'free' ? 'paused' : before
-      return { isResumed, failed, again: await this.#verify(this.#state, mine) }
+      return { isResumed, failed, recontained: await this.#verify(this.#state, mine) }
     })
   }
 
@@ -111,11 +111,11 @@ export class Containment {
   }
 
   #verify(wanted: 'paused' | 'killed', mine: number, sinceMs = this.#options.nowMs()): Promise<ContainmentResult> {
-    const { nowMs, killWithinMs } = this.#options
+    const { nowMs, killTimeoutMs } = this.#options
     const isCurrent = (): boolean => this.#latest === mine
     return verified(() => this.pods.contain(wanted, isCurrent), {
       nowMs,
-      untilMs: sinceMs + killWithinMs,
+      untilMs: sinceMs + killTimeoutMs,
       isSuperseded: () => !isCurrent(),
     })
   }
@@ -123,7 +123,7 @@ export class Containment {
   /** A pass starts only after the caller's turn of the event loop, so that a call right behind it can supersede it. */
   #pass<T>(work: () => Promise<T>): Promise<T> {
     this.#pendingPasses += 1
-    return this.#inTurn(() => Promise.resolve().then(work)).finally(() => (this.#pendingPasses -= 1))
+    return this.#semaphore.run(() => Promise.resolve().then(work)).finally(() => (this.#pendingPasses -= 1))
   }
 
   #check(): void {
@@ -142,8 +142,8 @@ export class Containment {
   /** After a boot, the agent must freeze new pods as quickly as the boot guard did: one that starts on a mounted volume costs a reset. */
   async #checkAtChanges(configuration: ContainmentConfiguration): Promise<void> {
     const { signal } = this.#watching
-    const watch = watchFolders()
-    signal.addEventListener('abort', watch.stop)
+    const watch = new FolderWatch()
+    signal.addEventListener('abort', () => watch.stop())
     while (!signal.aborted) {
       this.#check()
       await watch.next(await foldersOfPods(configuration).catch(() => []), this.#options.lookEveryMs)

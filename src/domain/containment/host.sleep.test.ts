@@ -1,21 +1,21 @@
 import { expect, test } from 'vitest'
-import { watchSleep } from './host.ts'
+import { SleepDetector } from './host.ts'
 
-test('each growth of the gap between the clocks is reported once, and an earlier gap never', () => {
+test('each suspend is reported once, and one from before the start is ignored', () => {
   let gapMs = 3_600_000
-  const slept = watchSleep(
+  const detector = new SleepDetector(
     () => 5,
     () => gapMs,
   )
-  expect(slept()).toBe(0)
+  expect(detector.sleptMs()).toBe(0)
   gapMs += 60_000
-  expect([slept(), slept()]).toEqual([60_000, 0])
+  expect([detector.sleptMs(), detector.sleptMs()]).toEqual([60_000, 0])
 })
 
-test('a process that stalls between two readings has not slept', () => {
+test('a stall between two clock readings is not reported as a suspend', () => {
   const stalls = [0, 0, 5_000, 0, 5_000, 0, 5_000]
   let atMs = 0
   const read = () => (atMs += stalls.shift() ?? 0)
-  const slept = watchSleep(read, read)
-  expect([slept(), slept(), slept()]).toEqual([0, 0, 0])
+  const detector = new SleepDetector(read, read)
+  expect([detector.sleptMs(), detector.sleptMs(), detector.sleptMs()]).toEqual([0, 0, 0])
 })

@@ -32,20 +32,30 @@ export function isGuest({ cpuinfo, marks }: MachineFiles = machineFiles): boolea
 /** Well above the 10 ms resolution of /proc/uptime. */
 const TOLERANCE_MS = 250
 
-/** @returns a function that gives the time slept since its last call, or 0. Only growth counts: an earlier sleep leaves a gap for good. */
-export function watchSleep(nowMs: () => number, bootTimeMs: () => number = () => uptime() * 1000): () => number {
-  // The process may be preempted between two readings, so the gap is known only within bounds.
-  const readGap = () => {
-    const beforeMs = nowMs()
-    const bootMs = bootTimeMs()
-    return { leastMs: bootMs - nowMs(), mostMs: bootMs - beforeMs }
+export class SleepDetector {
+  readonly #nowMs: () => number
+  readonly #bootTimeMs: () => number
+  #gapMs: number
+
+  constructor(nowMs: () => number, bootTimeMs: () => number = () => uptime() * 1000) {
+    this.#nowMs = nowMs
+    this.#bootTimeMs = bootTimeMs
+    this.#gapMs = this.#readGap().maxMs
   }
-  let gapMs = readGap().mostMs
-  return () => {
-    const { leastMs, mostMs } = readGap()
-    const sleptMs = leastMs - gapMs
-    gapMs = sleptMs > TOLERANCE_MS ? mostMs : Math.min(gapMs, mostMs)
+
+  /** The time slept since the last call, or 0. Only growth counts: an earlier sleep leaves a gap for good. */
+  sleptMs(): number {
+    const { minMs, maxMs } = this.#readGap()
+    const sleptMs = minMs - this.#gapMs
+    this.#gapMs = sleptMs > TOLERANCE_MS ? maxMs : Math.min(this.#gapMs, maxMs)
     return sleptMs > TOLERANCE_MS ? sleptMs : 0
+  }
+
+  // The process may be preempted between two readings, so the gap is known only within bounds.
+  #readGap() {
+    const beforeMs = this.#nowMs()
+    const bootMs = this.#bootTimeMs()
+    return { minMs: bootMs - this.#nowMs(), maxMs: bootMs - beforeMs }
   }
 }
 

@@ -2,8 +2,8 @@ import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { createVolumeMemory, openVolumeFinder } from './open-volumes.ts'
-import { workloadFinder } from './workloads.ts'
+import { OpenVolumeFinder, VolumeFile } from './open-volumes.ts'
+import { WorkloadFinder } from './workloads.ts'
 
 const POD = 'pods/one/volumes/kubernetes.io~csi/pvc 1/mount'
 const STAGED = 'plugins/kubernetes.io/csi/array.example.com/9f/globalmount'
@@ -16,12 +16,12 @@ function createHost(propagation = 'master:1 ') {
   symlinkSync('../../sdb', at('sys/dev/block/8:16'))
   const pods = { kubeletDirectory: root, localDrivers: ['topolvm.io'] }
   const files = { mountinfo: at('mountinfo'), sysfs: at('sys') }
-  let find = openVolumeFinder(pods, files)
-  const startAgent = (bootId: string) => (find = openVolumeFinder(pods, files, createVolumeMemory(root, bootId)))
+  let finder = new OpenVolumeFinder(pods, files)
+  const startAgent = (bootId: string) => (finder = new OpenVolumeFinder(pods, files, new VolumeFile(root, bootId)))
   const openWith = async (paths: readonly string[], device = '8:16', fileSystem = 'ext4 /dev/sdb rw') => {
     const lines = paths.map((path) => `91 90 ${device} / ${at(path).replaceAll(' ', '\\040')} ro - ${fileSystem}`)
     writeFileSync(at('mountinfo'), [`90 25 8:1 /kubelet ${root} ro ${propagation}- ext4 /dev/sda1 rw`, ...lines].join('\n'))
-    return (await find(await workloadFinder(pods)())).map(({ name }) => name)
+    return (await finder.find(await new WorkloadFinder(pods).find())).map(({ name }) => name)
   }
   return { at, openWith, startAgent }
 }
@@ -62,7 +62,7 @@ test('a hanging unmount stays open across an agent restart, but not across a boo
   const { at, openWith, startAgent } = createHost()
   startAgent('boot1')
   await openWith([STAGED])
-  await expect.poll(() => createVolumeMemory(at(''), 'boot1').inherited, { timeout: 20_000 }).toHaveLength(1)
+  await expect.poll(() => new VolumeFile(at(''), 'boot1').inherited, { timeout: 20_000 }).toHaveLength(1)
   startAgent('boot1')
   expect(await openWith([])).toEqual([STAGED])
   startAgent('boot2')

@@ -24,7 +24,7 @@ export interface VolumeUse extends OpenVolume {
 
 export interface VolumeMemory {
   readonly inherited: readonly VolumeUse[]
-  readonly save: (uses: readonly VolumeUse[]) => void
+  save(uses: readonly VolumeUse[]): void
 }
 
 export interface KernelFiles {
@@ -36,21 +36,28 @@ const kernelFiles: KernelFiles = { mountinfo: '/proc/self/mountinfo', sysfs: '/s
 const DRBD_DEVICE = /^147:/
 const IN_MEMORY = new Set(['tmpfs', 'devtmpfs', 'ramfs'])
 
-/** The returned function remembers each volume until it is closed: a mount leaves the mount table before its cache is flushed. */
-export function openVolumeFinder(
-  pods: NodePods,
-  files: KernelFiles = kernelFiles,
-  memory?: VolumeMemory,
-): (workloads: readonly Workload[]) => Promise<readonly OpenVolume[]> {
-  const known = new Map(memory?.inherited.map((use) => [use.path, use]))
-  return async (workloads) => {
-    const current = await currentUses(pods, workloads, parseMounts(await readFile(files.mountinfo, 'utf8')))
-    for (const use of current) known.set(use.path, use)
+/** Remembers each volume until it is closed: a mount leaves the mount table before its cache is flushed. */
+export class OpenVolumeFinder {
+  readonly #pods: NodePods
+  readonly #files: KernelFiles
+  readonly #memory: VolumeMemory | undefined
+  readonly #known: Map<string, VolumeUse>
+
+  constructor(pods: NodePods, files: KernelFiles = kernelFiles, memory?: VolumeMemory) {
+    this.#pods = pods
+    this.#files = files
+    this.#memory = memory
+    this.#known = new Map(memory?.inherited.map((use) => [use.path, use]))
+  }
+
+  async find(workloads: readonly Workload[]): Promise<readonly OpenVolume[]> {
+    const current = await currentUses(this.#pods, workloads, parseMounts(await readFile(this.#files.mountinfo, 'utf8')))
+    for (const use of current) this.#known.set(use.path, use)
     const paths = new Set(current.map(({ path }) => path))
-    for (const use of [...known.values()].filter(({ path }) => !paths.has(path)))
-      if (await isClosed(use, current, files.sysfs)) known.delete(use.path)
-    memory?.save([...known.values()])
-    return [...known.values()].map(({ name, podUid }) => ({ name, podUid }))
+    for (const use of [...this.#known.values()].filter(({ path }) => !paths.has(path)))
+      if (await isClosed(use, current, this.#files.sysfs)) this.#known.delete(use.path)
+    this.#memory?.save([...this.#known.values()])
+    return [...this.#known.values()].map(({ name, podUid }) => ({ name, podUid }))
   }
 }
 
@@ -176,21 +183,27 @@ function readUses(file: string, bootId: string): readonly VolumeUse[] {
 }
 
 /** Saves in the background, because containment must not wait for a disk. The next call repeats a failed or skipped save. */
-export function createVolumeMemory(stateDirectory: string, bootId: string): VolumeMemory {
-  const file = join(stateDirectory, 'open-volumes.json')
-  const inherited = readUses(file, bootId)
-  let saved = JSON.stringify({ bootId, uses: inherited })
-  let isSaving = false
-  return {
-    inherited,
-    save: (uses) => {
-      const text = JSON.stringify({ bootId, uses })
-      if (isSaving || text === saved) return
-      isSaving = true
-      void replaceContent(file, text)
-        .then(() => (saved = text))
-        .catch(() => undefined)
-        .finally(() => (isSaving = false))
-    },
+export class VolumeFile implements VolumeMemory {
+  readonly inherited: readonly VolumeUse[]
+  readonly #bootId: string
+  readonly #file: string
+  #saved: string
+  #isSaving = false
+
+  constructor(stateDirectory: string, bootId: string) {
+    this.#bootId = bootId
+    this.#file = join(stateDirectory, 'open-volumes.json')
+    this.inherited = readUses(this.#file, bootId)
+    this.#saved = JSON.stringify({ bootId, uses: this.inherited })
+  }
+
+  save(uses: readonly VolumeUse[]): void {
+    const text = JSON.stringify({ bootId: this.#bootId, uses })
+    if (this.#isSaving || text === this.#saved) return
+    this.#isSaving = true
+    void replaceContent(this.#file, text)
+      .then(() => (this.#saved = text))
+      .catch(() => undefined)
+      .finally(() => (this.#isSaving = false))
   }
 }

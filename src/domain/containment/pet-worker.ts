@@ -5,8 +5,8 @@ import { parentPort, workerData } from 'node:worker_threads'
 export interface PetTask {
   readonly descriptor: number
   readonly everyMs: number
-  /** First withhold the pets until the time left in `file` falls, but no longer than `withinMs`. */
-  readonly countdown?: { readonly file: string; readonly withinMs: number } | undefined
+  /** First withhold the pets until the time left in `file` falls, but no longer than `maxWaitMs`. */
+  readonly countdown?: { readonly file: string; readonly maxWaitMs: number } | undefined
 }
 
 /** `begun`: this thread has taken over the petting. */
@@ -35,9 +35,9 @@ parentPort?.on('message', ({ descriptor, everyMs, countdown }: PetTask) => {
   if (countdown) watchCountdown(countdown, descriptor, look)
 })
 
-function watchCountdown({ file, withinMs }: NonNullable<PetTask['countdown']>, descriptor: number, onEnd: () => void): void {
+function watchCountdown({ file, maxWaitMs }: NonNullable<PetTask['countdown']>, descriptor: number, onEnd: () => void): void {
   if (mayPetNow()) pet(descriptor)
-  const untilMs = performance.now() + withinMs
+  const untilMs = performance.now() + maxWaitMs
   let highest = -Infinity
   const read = (): void => {
     const seconds = secondsLeft(file)

@@ -41,21 +41,21 @@ const makeCgroup = (name: string, { populated }: { populated: 0 | 1 }) => {
 const why = (changes: Partial<ContainmentConfiguration> = {}) => whyBlind({ ...configuration, ...changes })
 
 describe('an agent that finds its own pod in the kubelet’s directory and in its cgroups', () => {
-  test('sees all pods of its node, finished ones among them', async () => {
+  test('sees all pods of its node, including finished ones', async () => {
     makeDirectory(OTHER)
     expect(await why()).toBeUndefined()
     makeCgroup(podCgroup(OTHER), { populated: 1 })
     expect(await why()).toBeUndefined()
   })
 
-  test('does not where another pod runs whose directory is not there, and does again when that has ended', async () => {
+  test('is blind while a pod without a directory is running', async () => {
     makeCgroup(podCgroup(OTHER), { populated: 1 })
     expect(await why()).toMatch(new RegExp(`pod ${OTHER} runs, and .*kubelet/pods does not show it.*--root-dir`))
     makeCgroup(podCgroup(OTHER), { populated: 0 })
     expect(await why()).toBeUndefined()
   })
 
-  test('does not where Kata keeps its hypervisors beside the kubelet’s cgroups', async () => {
+  test('is blind if Kata runs its hypervisors outside the kubelet’s cgroups', async () => {
     makeCgroup('kata_overhead/sandbox', { populated: 0 })
     makeCgroup('kata_overhead', { populated: 0 })
     expect(await why()).toBeUndefined()
@@ -65,11 +65,11 @@ describe('an agent that finds its own pod in the kubelet’s directory and in it
 })
 
 describe('an agent is blind', () => {
-  test('without its own uid, and says where it comes from', async () => {
+  test('without its own uid, and explains how to provide it', async () => {
     expect(await why({ podUid: '' })).toMatch(/ROOMFENCE_CONTAINMENT_POD_UID from metadata\.uid/)
   })
 
-  test('where the kubelet’s directory is another one, empty or not there, and says what to set', async () => {
+  test('if the kubelet’s directory is wrong, empty or missing, and names the setting', async () => {
     mkdirSync(join(folder, 'unused/pods'), { recursive: true })
     for (const name of ['unused', 'nowhere'])
       expect(await why({ kubeletDirectory: join(folder, name) })).toMatch(
@@ -77,7 +77,7 @@ describe('an agent is blind', () => {
       )
   })
 
-  test('where its cgroup is not there or has no process, and says what to set', async () => {
+  test('if its cgroup is missing or has no process, and names the setting', async () => {
     makeCgroup(podCgroup(OWN), { populated: 0 })
     expect(await why()).toMatch(/does not show the agent's own pod .* running: set containment\.cgroupRoot/)
     rmSync(join(folder, 'cgroup', podCgroup(OWN)), { recursive: true })
@@ -85,7 +85,7 @@ describe('an agent is blind', () => {
   })
 })
 
-test('a kubelet’s directory elsewhere, and the usual one empty: neither pause nor kill is verified, and nobody says that nothing is alive', async () => {
+test('if the kubelet uses another directory, no pause or kill is verified, and the node is not reported as empty', async () => {
   makeCgroup(podCgroup(OTHER), { populated: 1 })
   mkdirSync(join(folder, 'unused/pods'), { recursive: true })
   let asked = 0
@@ -93,7 +93,7 @@ test('a kubelet’s directory elsewhere, and the usual one empty: neither pause 
     { ...configuration, kubeletDirectory: join(folder, 'unused') },
     // Time that passes by looks, not by the clock.
     {
-      killWithinMs: 200_000,
+      killTimeoutMs: 200_000,
       lookEveryMs: 600_000,
       nowMs: () => ++asked * 2000,
       onBreach: () => undefined,

@@ -7,10 +7,10 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import { createOwnPod, OWN_POD_UID } from '../../../test/support/own-pod.ts'
 import type { Drbd } from '../drbd/drbdsetup.ts'
 import { Pods, type PodsOptions } from './pods.ts'
-import { processGroupGrip } from './process-group.ts'
+import { ProcessGroupControl } from './process-group.ts'
 
 /** @param openIn the pod that has an open volume */
-function nodeWith(directories: readonly string[], openIn?: string, options: PodsOptions = {}, grip = processGroupGrip()) {
+function nodeWith(directories: readonly string[], openIn?: string, options: PodsOptions = {}, control = new ProcessGroupControl()) {
   const kubeletDirectory = mkdtempSync(join(tmpdir(), 'roomfence-pods-'))
   onTestFinished(() => rmSync(kubeletDirectory, { recursive: true }))
   createOwnPod(kubeletDirectory)
@@ -23,7 +23,7 @@ function nodeWith(directories: readonly string[], openIn?: string, options: Pods
   for (const path of [...directories.map((name) => join(kubeletDirectory, 'pods', name)), ...inherited.map((use) => use.path)])
     mkdirSync(path, { recursive: true })
   const configuration = { form: 'processGroup', kubeletDirectory, cgroupRoot: '/nowhere', podUid: OWN_POD_UID, localDrivers: [] } as const
-  return Object.assign(new Pods(grip, configuration, { ...options, volumeMemory: { inherited, save: () => undefined } }), {
+  return Object.assign(new Pods(control, configuration, { ...options, volumeMemory: { inherited, save: () => undefined } }), {
     kubeletDirectory,
   })
 }
@@ -52,11 +52,11 @@ test.each([
 })
 
 test('a node is no longer empty once a pod is found, even if the rest of that pass fails', async () => {
-  const grip = processGroupGrip()
-  const pods = nodeWith([], undefined, {}, grip)
+  const control = new ProcessGroupControl()
+  const pods = nodeWith([], undefined, {}, control)
   await pods.contain('killed', () => true)
   mkdirSync(join(pods.kubeletDirectory, 'pods', LAUNCHER), { recursive: true })
-  Object.assign(grip, { survey: async () => 'the cgroups cannot be read' })
+  Object.assign(control, { survey: async () => 'the cgroups cannot be read' })
   await pods.contain('killed', () => true)
   expect(pods.isEmpty).toBe(false)
 })

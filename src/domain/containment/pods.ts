@@ -7,10 +7,10 @@ import { commandLine } from '../drbd/commands.ts'
 import type { Drbd } from '../drbd/drbdsetup.ts'
 import { planDemotion } from '../drbd/loser.ts'
 import type { Resource } from '../drbd/model.ts'
-import { deviceNumber, type KernelFiles, type OpenVolume, openVolumeFinder, parseMounts, type VolumeMemory } from './open-volumes.ts'
+import { deviceNumber, type KernelFiles, type OpenVolume, OpenVolumeFinder, parseMounts, type VolumeMemory } from './open-volumes.ts'
 import { type ContainmentConfiguration, whyBlind } from './pod-visibility.ts'
-import { type Grip, isSlow, type Unverified } from './verification.ts'
-import { blockVolumeData, ifPresent, isHotplugPod, isLauncher, namesIn, volumeData, type Workload, workloadFinder } from './workloads.ts'
+import { type ProcessControl, isSlow, type Unverified } from './verification.ts'
+import { blockVolumeData, ifPresent, isHotplugPod, isLauncher, namesIn, volumeData, type Workload, WorkloadFinder } from './workloads.ts'
 
 export interface PodsOptions {
   /** Pods that are left alone, by uid. */
@@ -47,35 +47,35 @@ export class Pods {
   isEmpty = false
   /** Whether the node had open volumes when it last ran freely, and none of its VMs needs the timed proof: each has a shared volume, and none an open one. */
   areVmsOnDrbd = false
-  readonly #grip: Grip
+  readonly #control: ProcessControl
   readonly #configuration: ContainmentConfiguration
   readonly #options: PodsOptions
-  readonly #findWorkloads
-  readonly #findVolumes
+  readonly #workloadFinder: WorkloadFinder
+  readonly #volumeFinder: OpenVolumeFinder
   readonly #writes: KernelWrites
-  #demote
+  #demotion: Demotion
   #notices = 0
   #pausedForVolume = new Set<string>()
 
-  constructor(grip: Grip, configuration: ContainmentConfiguration, options: PodsOptions) {
-    this.#grip = grip
+  constructor(control: ProcessControl, configuration: ContainmentConfiguration, options: PodsOptions) {
+    this.#control = control
     this.#configuration = configuration
     this.#options = options
-    this.#findWorkloads = workloadFinder({ ...configuration, isServing: options.isServing })
-    this.#findVolumes = openVolumeFinder(configuration, options.kernelFiles, options.volumeMemory)
-    this.#writes = new KernelWrites(grip, options.isHeldSinceBoot === true, options.mayKeepHeldMounts)
-    this.#demote = createDemotion(options.drbd)
+    this.#workloadFinder = new WorkloadFinder({ ...configuration, isServing: options.isServing })
+    this.#volumeFinder = new OpenVolumeFinder(configuration, options.kernelFiles, options.volumeMemory)
+    this.#writes = new KernelWrites(control, options.isHeldSinceBoot === true, options.mayKeepHeldMounts)
+    this.#demotion = new Demotion(options.drbd)
   }
 
   /** Returns what is not contained, or nothing if the call was superseded. */
   async contain(wanted: 'paused' | 'killed', isCurrent: () => boolean): Promise<readonly Unverified[]> {
     const found = await this.#workloads()
     this.isEmpty = found.length === 0
-    const reason = await this.#grip.survey()
+    const reason = await this.#control.survey()
     if (reason !== undefined) return [{ podUid: 'node', reason }]
     // A delayed pass must not pause pods that were resumed meanwhile.
     if (!isCurrent()) return []
-    const paused = await pauseAll(this.#grip, found)
+    const paused = await pauseAll(this.#control, found)
     await this.#writes.noteUnstarted(found)
     const judge = async (running: readonly Unverified[]): Promise<readonly Unverified[]> => {
       this.openVolumes = await this.#volumesOf(found, this.#hasProcesses)
@@ -84,7 +84,7 @@ export class Pods {
       const blind = await whyBlind(this.#configuration)
       return blind === undefined ? contained : [...contained, { podUid: 'node', reason: blind }]
     }
-    const killing = wanted === 'killed' && Promise.all([killAll(this.#grip, found), this.#demote()]).then((both) => both.flat())
+    const killing = wanted === 'killed' && Promise.all([killAll(this.#control, found), this.#demotion.run()]).then((both) => both.flat())
     if (killing && (await isSlow(killing)) && (await judge(paused)).length === 0 && isCurrent()) this.#options.onPausedForKill?.()
     const left = await judge(killing ? await killing : paused)
     return isCurrent() ? left : []
@@ -93,14 +93,14 @@ export class Pods {
   async thaw(mayResume: () => boolean): ReturnType<typeof resumeAll> {
     this.isEmpty = false
     this.#writes.onResume()
-    this.#demote = createDemotion(this.#options.drbd)
+    this.#demotion = new Demotion(this.#options.drbd)
     try {
       const found = await this.#workloads()
-      if (found.length > 0) await this.#grip.survey()
+      if (found.length > 0) await this.#control.survey()
       const users = await this.#volumeUsers(found)
       for (const { podUid } of users) this.#pausedForVolume.add(podUid)
       const others = found.filter((workload) => !users.includes(workload))
-      return await resumeAll(this.#grip, others, mayResume)
+      return await resumeAll(this.#control, others, mayResume)
     } catch (error) {
       return { isResumed: false, failed: [{ podUid: 'node', reason: messageOf(error) }] }
     }
@@ -113,12 +113,12 @@ export class Pods {
 
   /** Pauses the pods of `pausedVolumes`, and resumes those that are paused for no other reason. Returns the failures. */
   async pauseVolumeUsers(mayResume: () => boolean): Promise<readonly Unverified[]> {
-    const [found] = await Promise.all([this.#workloads(), this.#grip.survey()])
+    const [found] = await Promise.all([this.#workloads(), this.#control.survey()])
     const users = await this.#volumeUsers(found)
     const released = found.filter((workload) => this.#pausedForVolume.has(workload.podUid) && !users.includes(workload))
     this.#pausedForVolume = new Set([...users, ...released].map(({ podUid }) => podUid))
-    const running = await pauseAll(this.#grip, users)
-    const { isResumed, failed } = await resumeAll(this.#grip, released, mayResume)
+    const running = await pauseAll(this.#control, users)
+    const { isResumed, failed } = await resumeAll(this.#control, released, mayResume)
     if (isResumed && failed.length === 0) for (const { podUid } of released) this.#pausedForVolume.delete(podUid)
     return [...running.filter(({ waitsFor }) => waitsFor === undefined), ...failed]
   }
@@ -138,16 +138,18 @@ export class Pods {
   /** The uids of workloads that have processes, paused or not. Rejects if the agent is blind. */
   async alive(): Promise<readonly string[]> {
     const found = await this.#workloads()
-    const reason = (await this.#grip.survey()) ?? (await whyBlind(this.#configuration))
+    const reason = (await this.#control.survey()) ?? (await whyBlind(this.#configuration))
     if (reason !== undefined) throw new Error(reason)
     const areAlive = await Promise.all(found.map(this.#hasProcesses))
     return found.filter((_, index) => areAlive[index]).map(({ podUid }) => podUid)
   }
 
-  readonly #hasProcesses = async (workload: Workload): Promise<boolean> => (await this.#grip.whyNotGone(workload)) !== undefined
+  readonly #hasProcesses = async (workload: Workload): Promise<boolean> => (await this.#control.whyNotGone(workload)) !== undefined
 
   async #workloads(): Promise<readonly Workload[]> {
-    return (await this.#findWorkloads()).filter(({ podUid }) => podUid !== this.#configuration.podUid && !this.#options.isExempt?.(podUid))
+    return (await this.#workloadFinder.find()).filter(
+      ({ podUid }) => podUid !== this.#configuration.podUid && !this.#options.isExempt?.(podUid),
+    )
   }
 
   /** A pod that serves storage mounts it in its own namespace, which ends with its last process. */
@@ -155,7 +157,7 @@ export class Pods {
     const served: OpenVolume[] = []
     for (const workload of found.filter(({ podUid }) => this.#options.isServing?.(podUid) === true))
       if (await isAlive(workload)) served.push({ name: `the storage that pod ${workload.podUid} serves`, podUid: workload.podUid })
-    return [...(await this.#findVolumes(found)), ...served]
+    return [...(await this.#volumeFinder.find(found)), ...served]
   }
 
   #volumeUsers(found: readonly Workload[]): Promise<readonly Workload[]> {
@@ -173,12 +175,16 @@ const stillOpen = ({ name, podUid = 'node' }: OpenVolume): Unverified => ({
 // Pauses and resumes workloads (docs/protocol/containment.md).
 
 /** Pauses each pod, and returns those that have not stopped. One pod's failure never keeps the others running. */
-const pauseAll = (grip: Grip, workloads: readonly Workload[]): Promise<readonly Unverified[]> =>
-  inTwoSteps(workloads, grip.pause, grip.whyNotPaused)
+const pauseAll = (control: ProcessControl, workloads: readonly Workload[]): Promise<readonly Unverified[]> =>
+  inTwoSteps(
+    workloads,
+    (one) => control.pause(one),
+    (one) => control.whyNotPaused(one),
+  )
 
 /** Resumes the pods one by one, and checks the permit before each and after the last. If `isResumed` is false, the caller must pause them again. */
 async function resumeAll(
-  grip: Grip,
+  control: ProcessControl,
   workloads: readonly Workload[],
   mayResume: () => boolean,
 ): Promise<{ readonly isResumed: boolean; readonly failed: readonly Unverified[] }> {
@@ -186,7 +192,7 @@ async function resumeAll(
   for (const workload of workloads) {
     if (!mayResume()) return { isResumed: false, failed }
     try {
-      await grip.resume(workload)
+      await control.resume(workload)
     } catch (error) {
       failed.push({ podUid: workload.podUid, reason: messageOf(error) })
     }
@@ -220,22 +226,32 @@ async function collect(
 // Killing: the pods that can write shared storage are gone, and DRBD is Secondary (docs/protocol/containment.md, docs/protocol/freeze-mode.md, "On a loser").
 
 /** Kills each pod, and returns those that still have processes. */
-const killAll = (grip: Grip, workloads: readonly Workload[]): Promise<readonly Unverified[]> =>
-  inTwoSteps(workloads, grip.kill, grip.whyNotGone)
+const killAll = (control: ProcessControl, workloads: readonly Workload[]): Promise<readonly Unverified[]> =>
+  inTwoSteps(
+    workloads,
+    (one) => control.kill(one),
+    (one) => control.whyNotGone(one),
+  )
 
 /**
  * Demotes until a fresh reading shows no Primary. After that it asks again only when a Primary appears, so a slow `drbdsetup` does not reset a
  * node that is already harmless.
  */
-export function createDemotion(drbd: Drbd | undefined): () => Promise<readonly Unverified[]> {
-  let isDone = false
-  return async () => {
-    const snapshot = drbd?.snapshot()
+export class Demotion {
+  readonly #drbd: Drbd | undefined
+  #isDone = false
+
+  constructor(drbd: Drbd | undefined) {
+    this.#drbd = drbd
+  }
+
+  async run(): Promise<readonly Unverified[]> {
+    const snapshot = this.#drbd?.snapshot()
     const hasPrimary = snapshot?.kind === 'known' && snapshot.resources.some(({ role }) => role !== 'Secondary')
-    if (!drbd || (isDone && !hasPrimary)) return []
-    isDone = false
-    const left = await demoteAll(drbd)
-    isDone = left.length === 0
+    if (!this.#drbd || (this.#isDone && !hasPrimary)) return []
+    this.#isDone = false
+    const left = await demoteAll(this.#drbd)
+    this.#isDone = left.length === 0
     return left
   }
 }
@@ -270,14 +286,14 @@ async function demoteAll(drbd: Drbd): Promise<readonly Unverified[]> {
  * pods that are held, after a boot or in quarantine. A reset would only make it mount them again, so the failover waits for the unmount.
  */
 export class KernelWrites {
-  readonly #grip: Pick<Grip, 'mayHaveRun'>
+  readonly #control: Pick<ProcessControl, 'mayHaveRun'>
   readonly #mayKeepHeldMounts: () => boolean
   /** The kubelet may mount before it creates the cgroup. Such a pod is examined again at each check. */
   readonly #unstarted = new Map<string, 'frozen' | 'no-cgroup'>()
   #isClean: boolean
 
-  constructor(grip: Pick<Grip, 'mayHaveRun'>, isHeldSinceBoot: boolean, mayKeepHeldMounts = (): boolean => true) {
-    this.#grip = grip
+  constructor(control: Pick<ProcessControl, 'mayHaveRun'>, isHeldSinceBoot: boolean, mayKeepHeldMounts = (): boolean => true) {
+    this.#control = control
     this.#isClean = isHeldSinceBoot
     this.#mayKeepHeldMounts = mayKeepHeldMounts
   }
@@ -286,7 +302,7 @@ export class KernelWrites {
   async noteUnstarted(workloads: readonly Workload[]): Promise<void> {
     if (!this.#isClean) return
     for (const workload of workloads.filter(({ podUid }) => this.#unstarted.get(podUid) !== 'frozen')) {
-      const hasRun = await this.#grip.mayHaveRun(workload)
+      const hasRun = await this.#control.mayHaveRun(workload)
       if (hasRun === true) this.#unstarted.delete(workload.podUid)
       else this.#unstarted.set(workload.podUid, hasRun === false ? 'frozen' : 'no-cgroup')
     }

@@ -7,7 +7,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Grip } from './verification.ts'
+import type { ProcessControl } from './verification.ts'
 import type { Workload } from './workloads.ts'
 
 interface Member {
@@ -22,50 +22,67 @@ type Groups = ReadonlyMap<number, readonly Member[]>
 const isGone = (state: string): boolean => state === 'Z' || state === 'X'
 const isStopped = (state: string): boolean => state === 'T' || state === 't' || isGone(state)
 
-export function processGroupGrip(): Grip {
+export class ProcessGroupControl implements ProcessControl {
   // /proc is read before and after the signals. Reading it for each pod would stall the agent.
-  let before: Groups = new Map()
-  let after: Groups | undefined
-  const signalled = async (workload: Workload, signal: 'SIGSTOP' | 'SIGCONT' | 'SIGKILL'): Promise<number | undefined> => {
+  #before: Groups = new Map()
+  #after: Groups | undefined
+
+  async pause(workload: Workload): Promise<void> {
+    const group = await this.#signalled(workload, 'SIGSTOP')
+    if (group !== undefined) await releaseVforks(group, this.#before.get(group) ?? [])
+  }
+
+  whyNotPaused(workload: Workload): Promise<string | undefined> {
+    return this.#whyNot(workload, isStopped, 'stopped')
+  }
+
+  async resume(workload: Workload): Promise<void> {
+    await this.#signalled(workload, 'SIGCONT')
+  }
+
+  async kill(workload: Workload): Promise<void> {
+    await this.#signalled(workload, 'SIGKILL')
+  }
+
+  whyNotGone(workload: Workload): Promise<string | undefined> {
+    return this.#whyNot(workload, isGone, 'gone')
+  }
+
+  mayHaveRun(): Promise<boolean | undefined> {
+    return Promise.resolve(true)
+  }
+
+  async survey(): Promise<string | undefined> {
+    this.#before = readGroups()
+    this.#after = undefined
+    return undefined
+  }
+
+  async #signalled(workload: Workload, signal: 'SIGSTOP' | 'SIGCONT' | 'SIGKILL'): Promise<number | undefined> {
     const group = await processGroupOf(workload)
     if (group === undefined) return undefined
     try {
-      after = undefined
+      this.#after = undefined
       process.kill(-group, signal)
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error
     }
     return group
   }
+
   /** Verified when both readings show the same processes and every thread is in the wanted state. */
-  const whyNot = async (workload: Workload, isDone: (state: string) => boolean, wanted: string): Promise<string | undefined> => {
+  async #whyNot(workload: Workload, isDone: (state: string) => boolean, wanted: string): Promise<string | undefined> {
     const group = await processGroupOf(workload)
     if (group === undefined) return undefined
-    after ??= readGroups()
-    const members = after.get(group) ?? []
+    this.#after ??= readGroups()
+    const members = this.#after.get(group) ?? []
     const running = members.flatMap(({ pid }) => threadsOf(pid)).filter(({ state }) => !isDone(state))
     if (running.length > 0) {
       const shown = running.slice(0, 10).map(({ thread, state }) => `${thread} is ${state}`)
       return `process group ${group} is not ${wanted}: ${shown.join(', ')}`
     }
-    const known = new Set(before.get(group)?.map(({ pid }) => pid))
+    const known = new Set(this.#before.get(group)?.map(({ pid }) => pid))
     return members.every(({ pid }) => known.has(pid)) ? undefined : `process group ${group} was still changing`
-  }
-  return {
-    pause: async (workload) => {
-      const group = await signalled(workload, 'SIGSTOP')
-      if (group !== undefined) await releaseVforks(group, before.get(group) ?? [])
-    },
-    whyNotPaused: (workload) => whyNot(workload, isStopped, 'stopped'),
-    resume: async (workload) => void (await signalled(workload, 'SIGCONT')),
-    kill: async (workload) => void (await signalled(workload, 'SIGKILL')),
-    whyNotGone: (workload) => whyNot(workload, isGone, 'gone'),
-    mayHaveRun: () => Promise.resolve(true),
-    survey: async () => {
-      before = readGroups()
-      after = undefined
-      return undefined
-    },
   }
 }
 

@@ -2,7 +2,7 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, truncateSync, 
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
-import { openLastReset, reboot, type RebootConfiguration } from './reboot.ts'
+import { LastReset, reboot, type RebootConfiguration } from './reboot.ts'
 
 let folder = ''
 let lines: string[] = []
@@ -23,7 +23,7 @@ const trigger = (change: Partial<RebootConfiguration> = {}, remember: () => Prom
   )
 
 describe('a reboot', () => {
-  test('says why in the kernel’s log, then where it is remembered, then writes b to the sysrq trigger, and only then to the log', async () => {
+  test('writes the reason to the kernel log and to disk, then triggers sysrq, and logs last', async () => {
     const seen: string[] = []
     const remember = async () => void seen.push(text('kmsg'), text('sysrq'))
     expect(await trigger({}, remember)).toBeUndefined()
@@ -31,7 +31,7 @@ describe('a reboot', () => {
     expect(lines).toEqual(['b REBOOTING THIS NODE NOW (sysrq): vm-1 was not paused in time'])
   })
 
-  test('waits neither for a disk that is dead nor for a kernel’s log that is not there', async () => {
+  test('does not wait for a dead disk or a missing kernel log', async () => {
     const never = () => new Promise<void>(() => undefined)
     expect(await trigger({ kernelLogFile: join(folder, 'no/kmsg') }, never)).toBeUndefined()
     expect(text('sysrq')).toBe('b')
@@ -46,7 +46,7 @@ describe('a reboot', () => {
     expect(text('rebooted')).toBe('now\n')
   })
 
-  test('that cannot be triggered says so, and leaves it to the watchdog', async () => {
+  test('that cannot be triggered is logged and left to the watchdog', async () => {
     const failures: Partial<RebootConfiguration>[] = [
       { sysrqFile: join(folder, 'no-sysrq') },
       { rebootMethod: 'none' },
@@ -64,32 +64,32 @@ describe('the reason of the last reset', () => {
   const reset = { cause: 'pause', reason: 'pause was not verified within 2000 ms', at: '2026-01-01T00:00:00.000Z', bootId: 'boot-1' }
   const file = () => join(folder, 'last-reset.json')
 
-  test('is there after the boot, with how often it came so far', async () => {
-    const first = openLastReset(file())
+  test('survives the boot, with the number of resets so far', async () => {
+    const first = new LastReset(file())
     expect([first.last, first.counts]).toEqual([undefined, {}])
     await first.write(reset)
     await first.write(reset)
     first.close()
-    const second = openLastReset(file())
+    const second = new LastReset(file())
     expect([second.last, second.counts]).toEqual([reset, { pause: 1 }])
     await second.write({ ...reset, cause: 'kill', reason: 'x'.repeat(100_000), bootId: 'boot-2' })
     second.close()
-    const third = openLastReset(file())
+    const third = new LastReset(file())
     expect([third.last?.bootId, third.counts]).toEqual(['boot-2', { pause: 1, kill: 1 }])
     expect(statSync(file()).size).toBe(4096)
     third.close()
   })
 
-  test('is unknown where the file is torn, and nothing is written once it is closed', async () => {
-    const first = openLastReset(file())
+  test('is unknown if the file is torn, and is not written after the file is closed', async () => {
+    const first = new LastReset(file())
     await first.write(reset)
     first.close()
     await first.write({ ...reset, bootId: 'boot-2' })
-    const second = openLastReset(file())
+    const second = new LastReset(file())
     expect(second.last?.bootId).toBe('boot-1')
     second.close()
     truncateSync(file(), 50)
-    const third = openLastReset(file())
+    const third = new LastReset(file())
     expect([third.last, third.counts]).toEqual([undefined, {}])
     third.close()
   })

@@ -84,45 +84,44 @@ export interface Reset {
   readonly bootId: string
 }
 
-export interface LastReset {
-  readonly last: Reset | undefined
-  /** The number of resets by cause. */
-  readonly counts: Readonly<Record<string, number>>
-  /** Resolves when the record is durable. */
-  readonly write: (reset: Reset) => Promise<void>
-  readonly close: () => void
-}
-
 /** A fixed size lets one write replace the whole file. */
 const FILE_BYTES = 4096
 const MAX_REASON_LENGTH = 2000
 
 /** @throws the system's error where the file can be neither opened nor made. */
-export function openLastReset(file: string): LastReset {
-  // Opened in advance with O_DSYNC, so that a reset waits for one write only.
-  const descriptor = openSync(file, constants.O_RDWR | constants.O_CREAT | constants.O_DSYNC, 0o600)
-  const { last, counts } = readFrom(descriptor)
-  let isOpen = true
-  return {
-    last,
-    counts,
-    write: async (reset) => {
-      // The descriptor may have been reused.
-      if (!isOpen) return
-      const content = {
-        last: { ...reset, reason: reset.reason.slice(0, MAX_REASON_LENGTH) },
-        counts: { ...counts, [reset.cause]: (counts[reset.cause] ?? 0) + 1 },
-      }
-      const text = Buffer.alloc(FILE_BYTES, ' ')
-      text.write(JSON.stringify(content))
-      await new Promise<void>((resolve, reject) => {
-        write(descriptor, text, 0, FILE_BYTES, 0, (error) => (error ? reject(error) : resolve()))
-      })
-    },
-    close: () => {
-      if (isOpen) closeSync(descriptor)
-      isOpen = false
-    },
+export class LastReset {
+  readonly last: Reset | undefined
+  /** The number of resets by cause. */
+  readonly counts: Readonly<Record<string, number>>
+  /** Opened in advance with O_DSYNC, so that a reset waits for one write only. */
+  readonly #descriptor: number
+  #isOpen = true
+
+  constructor(file: string) {
+    this.#descriptor = openSync(file, constants.O_RDWR | constants.O_CREAT | constants.O_DSYNC, 0o600)
+    const found = readFrom(this.#descriptor)
+    this.last = found.last
+    this.counts = found.counts
+  }
+
+  /** Resolves when the record is durable. */
+  async write(reset: Reset): Promise<void> {
+    // The descriptor may have been reused.
+    if (!this.#isOpen) return
+    const content = {
+      last: { ...reset, reason: reset.reason.slice(0, MAX_REASON_LENGTH) },
+      counts: { ...this.counts, [reset.cause]: (this.counts[reset.cause] ?? 0) + 1 },
+    }
+    const text = Buffer.alloc(FILE_BYTES, ' ')
+    text.write(JSON.stringify(content))
+    await new Promise<void>((resolve, reject) => {
+      write(this.#descriptor, text, 0, FILE_BYTES, 0, (error) => (error ? reject(error) : resolve()))
+    })
+  }
+
+  close(): void {
+    if (this.#isOpen) closeSync(this.#descriptor)
+    this.#isOpen = false
   }
 }
 

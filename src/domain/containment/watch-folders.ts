@@ -5,60 +5,58 @@ import { join } from 'node:path'
 import { podParents } from './cgroup.ts'
 import type { ContainmentConfiguration } from './pod-visibility.ts'
 
-export interface FolderWatch {
-  /** Resolves soon after the next change, or after `atMostMs`. */
-  readonly next: (folders: readonly string[], atMostMs: number) => Promise<void>
-  readonly stop: () => void
-}
-
 /** Nested directories appear faster than they can be watched, so poll briefly after a change. */
 const QUICK_MS = 50
 const QUICK_FOR_MS = 300
 const BURST_MS = 10
 
-export function watchFolders(): FolderWatch {
-  const watches = new Map<string, FSWatcher>()
-  let quickUntilMs = -Infinity
-  let wake = (): void => undefined
-  const forget = (folder: string): void => {
-    watches.get(folder)?.close()
-    watches.delete(folder)
+export class FolderWatch {
+  readonly #watches = new Map<string, FSWatcher>()
+  #quickUntilMs = -Infinity
+  #wake = (): void => undefined
+
+  /** Resolves soon after the next change, or after `timeoutMs`. */
+  async next(folders: readonly string[], timeoutMs: number): Promise<void> {
+    const wanted = new Set(folders)
+    for (const folder of this.#watches.keys()) if (!wanted.has(folder)) this.#forget(folder)
+    for (const folder of wanted) if (!this.#watches.has(folder)) this.#begin(folder)
+    const waitMs = performance.now() < this.#quickUntilMs ? QUICK_MS : timeoutMs
+    await new Promise<void>((resolve) => {
+      const timer = setTimeout(resolve, waitMs)
+      this.#wake = () => {
+        // Handle a burst of changes together.
+        clearTimeout(timer)
+        setTimeout(resolve, BURST_MS)
+        this.#wake = () => undefined
+      }
+    })
+    this.#wake = () => undefined
   }
-  const changed = (): void => {
-    quickUntilMs = performance.now() + QUICK_FOR_MS
-    wake()
+
+  stop(): void {
+    this.#wake()
+    for (const folder of this.#watches.keys()) this.#forget(folder)
   }
-  const begin = (folder: string): void => {
+
+  #forget(folder: string): void {
+    this.#watches.get(folder)?.close()
+    this.#watches.delete(folder)
+  }
+
+  #changed(): void {
+    this.#quickUntilMs = performance.now() + QUICK_FOR_MS
+    this.#wake()
+  }
+
+  #begin(folder: string): void {
     try {
-      watches.set(
+      this.#watches.set(
         folder,
-        watch(folder, { persistent: false }, changed).on('error', () => forget(folder)),
+        watch(folder, { persistent: false }, () => this.#changed()).on('error', () => this.#forget(folder)),
       )
     } catch {
       // The directory does not exist.
     }
-  }
-  return {
-    next: async (folders, atMostMs) => {
-      const wanted = new Set(folders)
-      for (const folder of watches.keys()) if (!wanted.has(folder)) forget(folder)
-      for (const folder of wanted) if (!watches.has(folder)) begin(folder)
-      const waitMs = performance.now() < quickUntilMs ? QUICK_MS : atMostMs
-      await new Promise<void>((resolve) => {
-        const timer = setTimeout(resolve, waitMs)
-        wake = () => {
-          // Handle a burst of changes together.
-          clearTimeout(timer)
-          setTimeout(resolve, BURST_MS)
-          wake = () => undefined
-        }
-      })
-      wake = () => undefined
-    },
-    stop: () => {
-      wake()
-      for (const folder of watches.keys()) forget(folder)
-    },
   }
 }
 

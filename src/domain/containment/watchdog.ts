@@ -39,26 +39,6 @@ class WatchdogError extends Error {
   }
 }
 
-export interface Watchdog {
-  readonly timeoutMs: number
-  /** The driver's name for it, if the kernel shows one. */
-  readonly identity: string | undefined
-  /** The driver's `WDIOF_*` flags, in hexadecimal; undefined where the kernel does not show them. */
-  readonly options: string | undefined
-  /** Where the kernel shows the seconds left; not every driver has it. */
-  readonly timeLeftFile: string
-  /** The open device's file descriptor, for the petting thread. */
-  readonly descriptor: number
-  /** False with `nowayout`: then only a reboot ends it. */
-  readonly mayDisarm: boolean
-  /** Restarts the timer without blocking, or returns why that failed. Check the permit immediately before. */
-  readonly pet: () => string | undefined
-  /** Stops the timer by a magic close, or returns why it is still armed. Call it only after a majority has acked the withdrawal. */
-  readonly disarm: () => string | undefined
-  /** Closes without disarming: the node is reset after `timeoutMs`. */
-  readonly abandon: () => void
-}
-
 /**
  * Arms the watchdog; undefined for `none`.
  *
@@ -79,36 +59,67 @@ export function openWatchdog(configuration: WatchdogConfiguration, setTimeoutOf:
   if (timeoutSeconds !== undefined && givenMs !== timeoutSeconds * 1000) setTimeoutOf(device, timeoutSeconds)
   const descriptor = open(device)
   const timeoutMs = timeoutOfOpened(descriptor, configuration, identity)
-  let isOpen = true
-  const send = (text: string): string | undefined => {
-    if (!isOpen) return `${device} is closed`
+  return new Watchdog({ device, folder, descriptor, timeoutMs, identity, options, mayDisarm })
+}
+
+interface OpenDevice extends Pick<Watchdog, 'descriptor' | 'timeoutMs' | 'identity' | 'options' | 'mayDisarm'> {
+  readonly device: string
+  readonly folder: string
+}
+
+export class Watchdog {
+  readonly timeoutMs: number
+  /** The driver's name for it, if the kernel shows one. */
+  readonly identity: string | undefined
+  /** The driver's `WDIOF_*` flags, in hexadecimal; undefined where the kernel does not show them. */
+  readonly options: string | undefined
+  /** Where the kernel shows the seconds left; not every driver has it. */
+  readonly timeLeftFile: string
+  /** The open device's file descriptor, for the petting thread. */
+  readonly descriptor: number
+  /** False with `nowayout`: then only a reboot ends it. */
+  readonly mayDisarm: boolean
+  readonly #device: string
+  #isOpen = true
+
+  constructor({ device, folder, descriptor, timeoutMs, identity, options, mayDisarm }: OpenDevice) {
+    this.#device = device
+    this.timeoutMs = timeoutMs
+    this.identity = identity
+    this.options = options
+    this.timeLeftFile = join(folder, 'timeleft')
+    this.descriptor = descriptor
+    this.mayDisarm = mayDisarm
+  }
+
+  /** Restarts the timer without blocking, or returns why that failed. Check the permit immediately before. */
+  pet(): string | undefined {
+    return this.#send('\0')
+  }
+
+  /** Stops the timer by a magic close, or returns why it is still armed. Call it only after a majority has acked the withdrawal. */
+  disarm(): string | undefined {
+    if (!this.mayDisarm) return `${this.#device} cannot be disarmed (nowayout): pet it until the node is shut down`
+    const failure = this.#send('V')
+    if (failure === undefined) this.abandon()
+    return failure
+  }
+
+  /** Closes without disarming: the node is reset after `timeoutMs`. */
+  abandon(): void {
+    if (this.#isOpen) closeSync(this.descriptor)
+    this.#isOpen = false
+  }
+
+  #send(text: string): string | undefined {
+    if (!this.#isOpen) return `${this.#device} is closed`
     try {
-      writeSync(descriptor, text)
+      writeSync(this.descriptor, text)
       return undefined
     } catch (error) {
       // EAGAIN and EPIPE occur when a FIFO stands in for the device.
-      return `cannot write to ${device} (${(error as NodeJS.ErrnoException).code}): the node is reset in ${timeoutMs} ms`
+      return `cannot write to ${this.#device} (${(error as NodeJS.ErrnoException).code}): the node is reset in ${this.timeoutMs} ms`
     }
-  }
-  const close = () => {
-    if (isOpen) closeSync(descriptor)
-    isOpen = false
-  }
-  return {
-    timeoutMs,
-    identity,
-    options,
-    timeLeftFile: join(folder, 'timeleft'),
-    descriptor,
-    mayDisarm,
-    pet: () => send('\0'),
-    disarm: () => {
-      if (!mayDisarm) return `${device} cannot be disarmed (nowayout): pet it until the node is shut down`
-      const failure = send('V')
-      if (failure === undefined) close()
-      return failure
-    },
-    abandon: close,
   }
 }
 

@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { basename, join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
-import { workloadFinder } from './workloads.ts'
+import { WorkloadFinder } from './workloads.ts'
 
 const UID = '0e5f9c1a-7d3b-4f6e-9a2c-1b8d7e6f5a40'
 let folder = ''
@@ -26,23 +26,24 @@ describe('workloads', () => {
     make(podUid, 'volumes/kubernetes.io~projected/kube-api-access')
     writeFileSync(join(podDirectory(podUid), 'etc-hosts'), text)
   }
-  const finder = (kubelet = 'kubelet') => workloadFinder({ kubeletDirectory: join(folder, kubelet), localDrivers: ['secrets.example.com'] })
-  const found = async (find = finder()) => (await find()).map(({ podUid }) => podUid)
+  const finder = (kubelet = 'kubelet') =>
+    new WorkloadFinder({ kubeletDirectory: join(folder, kubelet), localDrivers: ['secrets.example.com'] })
+  const found = async (one = finder()) => (await one.find()).map(({ podUid }) => podUid)
 
-  test('are the pods with a CSI volume, mounted or as a device, found in the directory of the kubelet', async () => {
+  test('include the pods with a CSI volume, mounted or as a device', async () => {
     make('b-mounted', 'volumes/kubernetes.io~csi/pvc-b')
     make(UID, 'volumeDevices/kubernetes.io~csi/pvc-a')
     make(UID, 'volumes/kubernetes.io~csi/pvc-c')
     make('no-storage', 'volumes/kubernetes.io~projected/token')
     make('..data')
-    const workloads = await finder()()
+    const workloads = await finder().find()
     expect(workloads.map(({ podUid, volumePaths }) => [podUid, ...volumePaths.map((path) => basename(path)).toSorted()])).toEqual([
       [UID, 'pvc-a', 'pvc-c'],
       ['b-mounted', 'pvc-b'],
     ])
   })
 
-  test('are those on any other storage that is not this node’s own, too: the failover believes this node’s end for all of it', async () => {
+  test('include the pods with any other shared storage', async () => {
     const shared = ['nfs', 'iscsi', 'rbd', 'cephfs', 'glusterfs', 'fc', 'azure-file', 'not-invented-yet']
     for (const plugin of shared) make(`on-${plugin}`, `volumes/kubernetes.io~${plugin}/data`)
     make('on-flex', 'volumes/vendor~driver/data')
@@ -51,7 +52,7 @@ describe('workloads', () => {
     make('on-its-own', ...local.map((plugin) => `volumes/kubernetes.io~${plugin}/data`), 'volumeDevices/kubernetes.io~local-volume/pv-2')
     make('unmounted', 'volumes/kubernetes.io~nfs')
     expect(await found()).toEqual([...shared.map((plugin) => `on-${plugin}`), 'on-block', 'on-flex'].toSorted())
-    const mounted = (await finder()()).filter(({ volumePaths }) => volumePaths.some((path) => path.includes('/volumes/')))
+    const mounted = (await finder().find()).filter(({ volumePaths }) => volumePaths.some((path) => path.includes('/volumes/')))
     expect(mounted.map(({ podUid }) => podUid)).not.toContain('on-block')
     expect(mounted).toHaveLength(shared.length + 1)
   })
@@ -61,7 +62,7 @@ describe('workloads', () => {
     writeFileSync(join(directory, 'vol_data.json'), JSON.stringify({ driverName, volumeLifecycleMode: 'Ephemeral' }))
   }
 
-  test('are not those whose CSI driver is configured as local; a driver that nobody knows counts as shared', async () => {
+  test('exclude the pods whose CSI driver is configured as local, but not those with an unknown driver', async () => {
     writeVolumeData(join(podDirectory('on-secrets'), 'volumes/kubernetes.io~csi/certificate'), 'secrets.example.com')
     writeVolumeData(join(podDirectory('on-smb'), 'volumes/kubernetes.io~csi/data'), 'smb.example.com')
     make('on-unknown', 'volumes/kubernetes.io~csi/pvc-1')
@@ -74,19 +75,19 @@ describe('workloads', () => {
     expect(await found()).toEqual(['on-block', 'on-smb', 'on-torn', 'on-unknown'])
   })
 
-  test('are virtual machines without any storage', async () => {
+  test('include virtual machines without storage', async () => {
     make(UID, 'volumes/kubernetes.io~empty-dir/private', 'volumes/kubernetes.io~empty-dir/libvirt-runtime')
     make('other', 'volumes/kubernetes.io~empty-dir/private')
     expect(await found()).toEqual([UID])
   })
 
-  test('are pods of StatefulSets without any storage, known by their host names', async () => {
+  test('include StatefulSet pods without storage, recognised by their host names', async () => {
     for (const name of ['web-0', 'web-12', 'shop-7-1234']) makeHosts(`in-${name}`, webHosts(name))
     makeHosts('in-alone', '# Kubernetes-managed hosts file.\n10.1.2.3\talone-1\n')
     expect(await found()).toEqual(['in-alone', 'in-shop-7-1234', 'in-web-0', 'in-web-12'])
   })
 
-  test('are not the pods that a node cannot be without: of DaemonSets, static, or in the network of the host', async () => {
+  test('exclude DaemonSet pods, static pods and pods on the host network', async () => {
     // The kubelet's random ends may be digits, five of them; a static pod bears its node's name.
     for (const name of ['csi-node-x7k2p', 'csi-node-24758', 'coredns-5d78c9869d-24758']) makeHosts(`in-${name}`, webHosts(name))
     makeHosts('3f0a5c1de27b4c6f8a9b0c1d2e3f4a5b', webHosts('haproxy-node-1'))
@@ -96,19 +97,19 @@ describe('workloads', () => {
     expect(await found()).toEqual([])
   })
 
-  test('stay so whatever a pod writes into its own hosts file, and more than is read of it counts as one to contain', async () => {
+  test('still include a pod that rewrites or pads its hosts file', async () => {
     makeHosts('in-web-0', webHosts('web-0'))
     makeHosts('in-agent', webHosts('agent-x7k2p'))
-    const find = finder()
-    expect(await found(find)).toEqual(['in-web-0'])
+    const one = finder()
+    expect(await found(one)).toEqual(['in-web-0'])
     makeHosts('in-web-0', 'nothing to see here\n')
     makeHosts('in-agent', `${webHosts('agent-x7k2p')}${'# much ado\n'.repeat(10_000)}`)
     makeHosts('in-host', `# Kubernetes-managed hosts file (host network).\n${'0.0.0.0 tracker.example.com\n'.repeat(10_000)}`)
-    expect(await found(find)).toEqual(['in-agent', 'in-web-0'])
+    expect(await found(one)).toEqual(['in-agent', 'in-web-0'])
     expect(await found()).toEqual(['in-agent'])
   })
 
-  test('are unknown, not none, where there is no kubelet directory', async () => {
-    await expect(finder('elsewhere')()).rejects.toThrow(/ENOENT/)
+  test('cannot be listed if the kubelet directory is missing', async () => {
+    await expect(finder('elsewhere').find()).rejects.toThrow(/ENOENT/)
   })
 })

@@ -38,28 +38,38 @@ export interface NodePods {
  * Lists the workloads by uid. Their directories exist from before the first container until after the last. A pod that was once recognised
  * by its host name stays a workload, because it can rewrite that file. @throws if the kubelet's directory cannot be read.
  */
-export function workloadFinder({ kubeletDirectory, localDrivers, isServing }: NodePods): () => Promise<readonly Workload[]> {
-  const knownByName = new Set<string>()
-  const sharedVolumes = sharedVolumesOf(new Set(localDrivers))
+export class WorkloadFinder {
+  readonly #options: NodePods
+  readonly #knownByName = new Set<string>()
+  readonly #sharedVolumes: ReturnType<typeof sharedVolumesOf>
 
-  const workloadIn = async (directory: string, podUid: string): Promise<Workload | undefined> => {
+  constructor(options: NodePods) {
+    this.#options = options
+    this.#sharedVolumes = sharedVolumesOf(new Set(options.localDrivers))
+  }
+
+  async find(): Promise<readonly Workload[]> {
+    await readdir(this.#options.kubeletDirectory)
+    const pods = join(this.#options.kubeletDirectory, 'pods')
+    const uids = (await namesIn(pods)).filter(isUid)
+    for (const podUid of this.#knownByName) if (!uids.includes(podUid)) this.#knownByName.delete(podUid)
+    const found = await Promise.all(uids.map((podUid) => this.#workloadIn(join(pods, podUid), podUid)))
+    return found.filter((workload) => workload !== undefined).toSorted((a, b) => (a.podUid < b.podUid ? -1 : 1))
+  }
+
+  async #workloadIn(directory: string, podUid: string): Promise<Workload | undefined> {
     const [mounted, devices] = await Promise.all([
-      sharedVolumes(join(directory, 'volumes'), (volume) => join(volume, 'vol_data.json')),
-      sharedVolumes(join(directory, 'volumeDevices'), (volume) => blockVolumeData(kubeletDirectory, basename(volume))),
+      this.#sharedVolumes(join(directory, 'volumes'), (volume) => join(volume, 'vol_data.json')),
+      this.#sharedVolumes(join(directory, 'volumeDevices'), (volume) => blockVolumeData(this.#options.kubeletDirectory, basename(volume))),
     ])
-    if (!knownByName.has(podUid) && (await isOfStatefulSet(directory, podUid))) knownByName.add(podUid)
+    if (!this.#knownByName.has(podUid) && (await isOfStatefulSet(directory, podUid))) this.#knownByName.add(podUid)
     const volumePaths = [...mounted, ...devices]
-    return volumePaths.length > 0 || isServing?.(podUid) === true || knownByName.has(podUid) || (await isLauncher(directory))
+    return volumePaths.length > 0 ||
+      this.#options.isServing?.(podUid) === true ||
+      this.#knownByName.has(podUid) ||
+      (await isLauncher(directory))
       ? { podUid, directory, volumePaths }
       : undefined
-  }
-  return async () => {
-    await readdir(kubeletDirectory)
-    const pods = join(kubeletDirectory, 'pods')
-    const uids = (await namesIn(pods)).filter(isUid)
-    for (const podUid of knownByName) if (!uids.includes(podUid)) knownByName.delete(podUid)
-    const found = await Promise.all(uids.map((podUid) => workloadIn(join(pods, podUid), podUid)))
-    return found.filter((workload) => workload !== undefined).toSorted((a, b) => (a.podUid < b.podUid ? -1 : 1))
   }
 }
 
@@ -131,15 +141,15 @@ interface Beginning {
   readonly isWhole: boolean
 }
 
-/** Reads at most `mostBytes`. A missing file reads as empty. */
-const beginningOf = (path: string, mostBytes: number): Promise<Beginning> =>
-  ifPresent(readBeginning(path, mostBytes), { text: '', isWhole: true })
+/** Reads at most `maxBytes`. A missing file reads as empty. */
+const beginningOf = (path: string, maxBytes: number): Promise<Beginning> =>
+  ifPresent(readBeginning(path, maxBytes), { text: '', isWhole: true })
 
-async function readBeginning(path: string, mostBytes: number): Promise<Beginning> {
+async function readBeginning(path: string, maxBytes: number): Promise<Beginning> {
   const file = await open(path)
   try {
-    const { bytesRead, buffer } = await file.read(Buffer.alloc(mostBytes), 0, mostBytes, 0)
-    return { text: buffer.toString('utf8', 0, bytesRead), isWhole: bytesRead < mostBytes }
+    const { bytesRead, buffer } = await file.read(Buffer.alloc(maxBytes), 0, maxBytes, 0)
+    return { text: buffer.toString('utf8', 0, bytesRead), isWhole: bytesRead < maxBytes }
   } finally {
     await file.close()
   }

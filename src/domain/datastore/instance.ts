@@ -83,9 +83,9 @@ export type Action = (typeof ACTIONS)[number]
 /** Every action is idempotent. Its result is read back, not assumed. */
 export interface Instance {
   /** Rejects on a timeout, or with NotRunning if no client can be connected. */
-  readonly read: () => Promise<InstanceReading>
+  read(): Promise<InstanceReading>
   /** @param mayGoOn checked again just before the action, because connecting may take time */
-  readonly act: (action: Action, mayGoOn: () => boolean) => Promise<void>
+  act(action: Action, mayGoOn: () => boolean): Promise<void>
 }
 
 export class NotRunning extends Error {}

@@ -1,6 +1,6 @@
 /** What is made of PostgreSQL's answers; `npm run test:takeover` asks a real one. */
 import { expect, test } from 'vitest'
-import { readingOf, watchCheckpointer } from './postgres.ts'
+import { CheckpointerWatch, readingOf } from './postgres.ts'
 
 type Row = NonNullable<Parameters<typeof readingOf>[0]>
 
@@ -22,7 +22,7 @@ const primary: Row = {
   otherTools: [],
 }
 
-test('a primary that waits for the other instance needs it', () => {
+test('a primary that waits for its synchronous standby is locked', () => {
   expect(readingOf(primary, 'RoomB')).toMatchObject({ role: 'primary', position: 1_000, followedTo: 900, isLocked: true, weakness: '' })
 })
 
@@ -37,18 +37,18 @@ test.each<[string, Partial<Row>]>([
   ['still catching up', { standbys: [{ ...standby, state: 'catchup', sync: 'async' }] }],
   ['still catching up', { standbys: [{ ...standby, sync: 'potential' }] }],
   ['a moment ago', { isSettled: false }],
-])('it may acknowledge what the other one lacks: %s', (why, change) => {
+])('a primary may acknowledge writes that the standby lacks: %s', (why, change) => {
   const reading = readingOf({ ...primary, ...change }, 'roomb')
   expect(reading.isLocked).toBe(false)
   expect(reading.weakness).toContain(why)
 })
 
-test('whoever was connected before it was closed may still write', () => {
+test('sessions from before a close may still write', () => {
   expect(readingOf(primary, 'roomb').hasOldSessions).toBe(false)
   expect(readingOf({ ...primary, isClosed: true }, 'roomb')).toMatchObject({ isClosed: true, hasOldSessions: true })
 })
 
-test('a standby says what it has and would wait for, and never that it vouches for anybody', () => {
+test('a standby reports its position and its synchronous setting, and is never locked', () => {
   const reading = readingOf({ ...primary, isStandby: true, isFollowing: true, newestAgoMs: 40 }, 'roomb')
   expect(reading).toMatchObject({
     role: 'standby',
@@ -60,9 +60,10 @@ test('a standby says what it has and would wait for, and never that it vouches f
   })
 })
 
-test('a setting counts once the checkpointer was seen to wait for work since it was loaded', () => {
-  const isTaken = watchCheckpointer()
-  const look = (loadedAt: number, isSettled: boolean, isCheckpointerAwake: boolean) => isTaken({ loadedAt, isSettled, isCheckpointerAwake })
+test('a setting counts once the checkpointer has been seen idle after the reload', () => {
+  const watch = new CheckpointerWatch()
+  const look = (loadedAt: number, isSettled: boolean, isCheckpointerAwake: boolean) =>
+    watch.hasTakenEffect({ loadedAt, isSettled, isCheckpointerAwake })
   expect([look(1, false, true), look(1, true, false), look(1, true, true), look(1, true, false)]).toEqual([false, false, true, true])
   expect([look(2, false, true), look(2, true, false), look(2, true, true)]).toEqual([false, false, true])
 })

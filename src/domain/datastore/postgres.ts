@@ -140,42 +140,48 @@ const COMMANDS: Readonly<Record<Action, readonly string[]>> = {
   open: ['alter system reset default_transaction_read_only', 'select pg_reload_conf()'],
 }
 
-export function createPostgres(options: PostgresOptions): Instance {
-  const { otherName, timeoutMs } = options
-  const isTaken = watchCheckpointer()
-  const inspection = createInspecting(options)
-  return {
-    read: async () =>
-      connected(options, timeoutMs, async (client) => {
-        const [row] = (await client.query<Row>(LOOK)).rows
-        return { ...readingOf(row && { ...row, isSettled: isTaken(row) }, otherName), inspection: inspection() }
-      }),
-    act: async (action, mayGoOn) =>
-      connected(options, timeoutMs + (action === 'promote' ? PROMOTION_SECONDS * 1_000 : 0), async (client) => {
-        if (!mayGoOn()) throw new Error(`${action}: cancelled, because this node may no longer do it`)
-        for (const command of COMMANDS[action]) {
-          const [row] = (await client.query<{ readonly isPromoted?: boolean }>(command)).rows
-          if (row?.isPromoted === false)
-            throw new Error(
-              `the standby was not promoted within ${PROMOTION_SECONDS} s: it is still replaying WAL, or a query holds up the replay`,
-            )
-        }
-      }),
-  }
-}
+export class Postgres implements Instance {
+  readonly #options: PostgresOptions
+  readonly #checkpointer = new CheckpointerWatch()
+  #latest: InstanceReading['inspection']
+  #reads = 0
 
-/** Returns the latest inspection. It runs beside the reads, so that it can never delay a takeover. */
-function createInspecting(options: PostgresOptions): () => InstanceReading['inspection'] {
-  let latest: InstanceReading['inspection']
-  let reads = 0
-  const inspect = async (client: Client): Promise<void> => {
-    const [row] = (await client.query<Inspection>(INSPECTION_QUERY)).rows
-    latest = row && { ...row, hostReport: await readHostReport(options.hostReportFile) }
+  constructor(options: PostgresOptions) {
+    this.#options = options
   }
-  return () => {
-    if (reads++ % READS_PER_INSPECTION === 0)
-      connected(options, options.timeoutMs, inspect).catch((error: unknown) => (latest = String(error)))
-    return latest
+
+  async read(): Promise<InstanceReading> {
+    return connected(this.#options, this.#options.timeoutMs, async (client) => {
+      const [row] = (await client.query<Row>(LOOK)).rows
+      return {
+        ...readingOf(row && { ...row, isSettled: this.#checkpointer.hasTakenEffect(row) }, this.#options.otherName),
+        inspection: this.#inspection(),
+      }
+    })
+  }
+
+  async act(action: Action, mayGoOn: () => boolean): Promise<void> {
+    return connected(this.#options, this.#options.timeoutMs + (action === 'promote' ? PROMOTION_SECONDS * 1_000 : 0), async (client) => {
+      if (!mayGoOn()) throw new Error(`${action}: cancelled, because this node may no longer do it`)
+      for (const command of COMMANDS[action]) {
+        const [row] = (await client.query<{ readonly isPromoted?: boolean }>(command)).rows
+        if (row?.isPromoted === false)
+          throw new Error(
+            `the standby was not promoted within ${PROMOTION_SECONDS} s: it is still replaying WAL, or a query holds up the replay`,
+          )
+      }
+    })
+  }
+
+  /** Returns the latest inspection. It runs beside the reads, so that it can never delay a takeover. */
+  #inspection(): InstanceReading['inspection'] {
+    const inspect = async (client: Client): Promise<void> => {
+      const [row] = (await client.query<Inspection>(INSPECTION_QUERY)).rows
+      this.#latest = row && { ...row, hostReport: await readHostReport(this.#options.hostReportFile) }
+    }
+    if (this.#reads++ % READS_PER_INSPECTION === 0)
+      connected(this.#options, this.#options.timeoutMs, inspect).catch((error: unknown) => (this.#latest = String(error)))
+    return this.#latest
   }
 }
 
@@ -183,11 +189,12 @@ function createInspecting(options: PostgresOptions): () => InstanceReading['insp
  * Whether the current settings have taken effect. Sessions follow a flag that only the checkpointer sets, and it reads no settings while it
  * waits for a disk (PostgreSQL's syncrep.c, UpdateSharedMemoryConfig).
  */
-export function watchCheckpointer(): (row: Pick<Row, 'isSettled' | 'loadedAt' | 'isCheckpointerAwake'>) => boolean {
-  let takenAt: number | undefined
-  return ({ isSettled, loadedAt, isCheckpointerAwake }) => {
-    if (isSettled && isCheckpointerAwake) takenAt = loadedAt
-    return takenAt === loadedAt
+export class CheckpointerWatch {
+  #takenAt: number | undefined
+
+  hasTakenEffect({ isSettled, loadedAt, isCheckpointerAwake }: Pick<Row, 'isSettled' | 'loadedAt' | 'isCheckpointerAwake'>): boolean {
+    if (isSettled && isCheckpointerAwake) this.#takenAt = loadedAt
+    return this.#takenAt === loadedAt
   }
 }
 

@@ -3,7 +3,7 @@ import { fencing, first } from '../../../test/support/protocol-states.ts'
 import type { DatastoreStatement } from '../../consensus/wire/statements.ts'
 import type { Inspection, InstanceReading } from './instance.ts'
 import { unmetPreconditions } from './preconditions.ts'
-import { readinessProblems, watchForLostWal } from './statements.ts'
+import { LostWalDetector, readinessProblems } from './statements.ts'
 import type { TakeoverFacts } from './takeover.ts'
 
 const limits = [200, 8, 10, 0, 64]
@@ -22,8 +22,8 @@ const factsAt = (nowMs: number, reading: InstanceReading, change: Partial<Datast
   }) as TakeoverFacts
 
 test('a standby is rebuilt after it has been stuck without WAL for ten seconds', () => {
-  const mustRebuild = watchForLostWal()
-  expect([0, 9_999, 10_000].map((nowMs) => mustRebuild(factsAt(nowMs, stuck)))).toEqual([false, false, true])
+  const detector = new LostWalDetector()
+  expect([0, 9_999, 10_000].map((nowMs) => detector.mustRebuild(factsAt(nowMs, stuck)))).toEqual([false, false, true])
 })
 
 test.each<[string, TakeoverFacts]>([
@@ -37,8 +37,8 @@ test.each<[string, TakeoverFacts]>([
   ['the primary is silent', { ...factsAt(0, stuck), nowMs: 10_000 }],
   ['the primary is fenced', { ...factsAt(10_000, stuck), membership: fencing(first, 'a1', 'a2') }],
 ])('a standby is not rebuilt if %s', (_, facts) => {
-  const mustRebuild = watchForLostWal()
-  expect([mustRebuild(factsAt(0, stuck)), mustRebuild(facts)]).toEqual([false, false])
+  const detector = new LostWalDetector()
+  expect([detector.mustRebuild(factsAt(0, stuck)), detector.mustRebuild(facts)]).toEqual([false, false])
 })
 
 test('each of the five limits forbids a promotion if it is lower', () => {

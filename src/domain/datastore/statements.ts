@@ -10,7 +10,7 @@ import {
   isHeardNow,
   isReleaseAsked,
   isShut,
-  type KeptDatastore,
+  type StoredDatastore,
   type TakeoverFacts,
 } from './takeover.ts'
 
@@ -19,14 +19,18 @@ import {
 /** The log position since which a primary has acknowledged nothing alone; undefined if it does now. */
 export type LockedSince = number | undefined
 
-export function lockedSince(before: LockedSince, reading: InstanceReading, pair: InstancePair & Pick<TakeoverFacts, 'kept'>): LockedSince {
+export function lockedSince(
+  before: LockedSince,
+  reading: InstanceReading,
+  pair: InstancePair & Pick<TakeoverFacts, 'stored'>,
+): LockedSince {
   const { role, position } = reading
   const isLocked = reading.isLocked && !isReleaseAsked(pair)
   return role === 'primary' && (isLocked || (isHandingOver(pair) && isShut(reading, pair.lastAction))) ? (before ?? position) : undefined
 }
 
 export interface Speaker extends InstancePair {
-  readonly kept: KeptDatastore
+  readonly stored: StoredDatastore
   readonly sequence: number
   readonly isSecuring: boolean
   readonly heard: HeardStatement | undefined
@@ -54,8 +58,8 @@ export function datastoreStatement(reading: InstanceReading | undefined, since: 
 }
 
 /** A takeover counts from when it was decided. For a fence that predates the record, a primary assumes that it took over. */
-function wentOnFor({ membership, other, kept }: Speaker, role: DatastoreStatement['role']): DatastoreStatement['wentOnFor'] {
-  const { sinceEpoch, settledFence, approvedFence } = kept
+function wentOnFor({ membership, other, stored }: Speaker, role: DatastoreStatement['role']): DatastoreStatement['wentOnFor'] {
+  const { sinceEpoch, settledFence, approvedFence } = stored
   const known = Math.max(settledFence, approvedFence)
   const lastFence = memberOf(membership, other)?.lastFence ?? 0
   if (lastFence <= known || lastFence > sinceEpoch) return known
@@ -70,7 +74,7 @@ export interface OtherStatement extends HeardStatement {
 }
 
 /** In a power loss the instance may stop just before its agent. That agent's last report must not erase the statement before it. */
-const KEPT_MS = 10_000
+const STATEMENT_GRACE_MS = 10_000
 
 /** The last statements of this node, by sequence. */
 export type Sent = Map<number, { readonly atMs: number; readonly isVouching: boolean }>
@@ -101,8 +105,8 @@ export function afterStatement(
   atMs: number,
 ): OtherStatement | undefined {
   if (before?.life === life && before.statement.sequence >= statement.sequence) return before
-  const isKept = statement.role === 'unknown' && before?.life === life && atMs - before.atMs < KEPT_MS
-  return isKept ? before : { statement, life, atMs }
+  const isStillValid = statement.role === 'unknown' && before?.life === life && atMs - before.atMs < STATEMENT_GRACE_MS
+  return isStillValid ? before : { statement, life, atMs }
 }
 
 // The continuous readiness check: what the two nodes report to each other and to operators, and when a standby must be rebuilt. Pure.
@@ -132,14 +136,15 @@ export function readinessProblems(facts: TakeoverFacts): readonly ReadinessProbl
   return [...here.map((one) => Object.assign({ node: self }, one)), ...there.map((one) => Object.assign({ node: other }, one))]
 }
 
-/** @returns whether this standby has been stuck without WAL for a while, and the other instance takes writes and will continue to */
-export function watchForLostWal(): (facts: TakeoverFacts) => boolean {
-  let stuck: { readonly position: number; readonly sinceMs: number } | undefined
-  return (facts) => {
+export class LostWalDetector {
+  #stuck: { readonly position: number; readonly sinceMs: number } | undefined
+
+  /** Whether this standby has been stuck without WAL for a while, and the other instance takes writes and will continue to. */
+  mustRebuild(facts: TakeoverFacts): boolean {
     const { reading, heard, membership, other, nowMs } = facts
     const isServed = isHeardNow(facts) && heard?.statement.isOpen === true && memberOf(membership, other)?.standing !== 'fenced'
-    if (!isServed || reading.otherTools.length > 0 || !lacksWal(reading, heard.statement)) stuck = undefined
-    else if (stuck?.position !== reading.position) stuck = { position: reading.position, sinceMs: nowMs }
-    return stuck !== undefined && nowMs - stuck.sinceMs >= STALLED_MS
+    if (!isServed || reading.otherTools.length > 0 || !lacksWal(reading, heard.statement)) this.#stuck = undefined
+    else if (this.#stuck?.position !== reading.position) this.#stuck = { position: reading.position, sinceMs: nowMs }
+    return this.#stuck !== undefined && nowMs - this.#stuck.sinceMs >= STALLED_MS
   }
 }

@@ -6,7 +6,7 @@ import type { Membership } from '../../consensus/protocol/membership.ts'
 import type { DatastoreStatement } from '../../consensus/wire/statements.ts'
 import type { Action, InstanceReading } from './instance.ts'
 import { answeredAtMs, datastoreStatement, isWithdrawn, lockedSince, noteSent } from './statements.ts'
-import { countedOnUntilMs, isSecured, isNewest, type KeptDatastore, newMemory, takeoverStep, type TakeoverFacts } from './takeover.ts'
+import { countedOnUntilMs, isSecured, isNewest, type StoredDatastore, newMemory, takeoverStep, type TakeoverFacts } from './takeover.ts'
 
 const [a1, b1] = [nodeId('a1'), nodeId('b1')]
 const AT_MS = 100_000
@@ -56,7 +56,7 @@ const lost: TakeoverFacts = {
   isContained: false,
   isStarting: false,
   lastAction: undefined,
-  kept: newMemory(0),
+  stored: newMemory(0),
   mayGiveUpMs: 0,
   isWithdrawn: false,
   answeredAtMs: -Infinity,
@@ -67,22 +67,22 @@ const lost: TakeoverFacts = {
 const silent = { isSecuring: false, heard: undefined }
 const epochBefore = ({ epoch }: Membership): Epoch => (epoch - 1) as Epoch
 const step = (change: Partial<TakeoverFacts> = {}) => takeoverStep({ ...lost, ...change })
-const kept = (change: Partial<KeptDatastore>): KeptDatastore => ({ ...newMemory(0), ...change })
+const stored = (change: Partial<StoredDatastore>): StoredDatastore => ({ ...newMemory(0), ...change })
 
 test('a standby that its primary vouched for is promoted and released, and each step is on disk before the next', () => {
   expect(step()).toMatchObject({ kind: 'settled', fence: 1 })
-  const settled = kept({ settledFence: 1 })
-  expect(step({ kept: settled })).toMatchObject({ kind: 'act', action: 'promote' })
-  expect(step({ kept: settled, reading: primary })).toMatchObject({ kind: 'act', action: 'release' })
+  const settled = stored({ settledFence: 1 })
+  expect(step({ stored: settled })).toMatchObject({ kind: 'act', action: 'promote' })
+  expect(step({ stored: settled, reading: primary })).toMatchObject({ kind: 'act', action: 'release' })
   const alone = { ...primary, isWaiting: false }
-  expect(step({ kept: settled, reading: alone })).toEqual({ kind: 'released', fence: 1 })
+  expect(step({ stored: settled, reading: alone })).toEqual({ kind: 'released', fence: 1 })
   // Once is enough: whoever locks it by hand under the same fence is not overruled.
-  expect(step({ kept: { ...settled, releasedFence: 1 }, reading: primary })).toEqual({ kind: 'none' })
+  expect(step({ stored: { ...settled, releasedFence: 1 }, reading: primary })).toEqual({ kind: 'none' })
 })
 
-test('an instance that went on alone opens again when its start has closed it, beside an old one that still runs', () => {
+test('an instance that took over is reopened after a restart, although the old primary still runs', () => {
   const alone = {
-    kept: kept({ settledFence: 1, releasedFence: 1 }),
+    stored: stored({ settledFence: 1, releasedFence: 1 }),
     reading: { ...primary, isWaiting: false, isReleased: true, isClosed: true },
   }
   expect(step(alone)).toMatchObject({ kind: 'act', action: 'open' })
@@ -91,7 +91,7 @@ test('an instance that went on alone opens again when its start has closed it, b
   expect(step({ ...old, lastAction: 'close' })).toMatchObject({ kind: 'wait' })
 })
 
-test('nothing is done while no fence is committed, whoever is silent', () => {
+test('no action is taken without a committed fence, even if a node is silent', () => {
   expect(step({ membership: first })).toEqual({ kind: 'none' })
   expect(step({ membership: fencing(first, 'a2') })).toEqual({ kind: 'none' })
 })
@@ -103,25 +103,25 @@ test.each<[string, Partial<TakeoverFacts>]>([
   ['kept running for more than 10 s', { otherAliveAtMs: AT_MS + 6_001 }],
   ['lacks 50 bytes', { reading: { ...standby, position: 850 } }],
   ['older than the last fence of this node', { membership: fencing(unfencing(fencing(first, 'b1'), 'b1'), 'a1'), heard: stated() }],
-])('without the statement an operator decides: %s', (why, change) => {
+])('without a valid statement, the takeover waits for an operator: %s', (why, change) => {
   const waiting = step(change)
   expect(waiting).toMatchObject({ kind: 'wait' })
   expect(waiting.kind === 'wait' && waiting.reason).toContain(why)
   expect(waiting.kind === 'wait' && waiting.next).toContain('roomfence confirm-dead --node a1')
 })
 
-test('what an operator gives up is named, and counts only while the other node is known to be off', () => {
+test('an operator’s approval names the lost writes, and counts only while the other node is known to be off', () => {
   const unknown = { heard: stated({ vouchesFor: null }) }
   expect(step(unknown)).toMatchObject({ reason: expect.stringContaining('loses 1.5 s of writes, 50 bytes of log or more') })
-  const approved = { ...unknown, kept: kept({ approvedFence: 1 }) }
+  const approved = { ...unknown, stored: stored({ approvedFence: 1 }) }
   expect(step(approved)).toMatchObject({ kind: 'wait' })
   expect(step({ ...approved, isOtherOff: true })).toMatchObject({ kind: 'act', action: 'promote' })
 })
 
 test('a primary whose standby was lost is released, if it was followed since its own last fence', () => {
-  const followed = { reading: primary, heard: undefined, kept: kept({ newestEpoch: 0 }) }
+  const followed = { reading: primary, heard: undefined, stored: stored({ newestEpoch: 0 }) }
   expect(step(followed)).toMatchObject({ kind: 'settled' })
-  expect(step({ ...followed, kept: newMemory(0) })).toMatchObject({ reason: expect.stringContaining('never seen to replicate') })
+  expect(step({ ...followed, stored: newMemory(0) })).toMatchObject({ reason: expect.stringContaining('never seen to replicate') })
   const wasFenced = fencing(unfencing(fencing(first, 'b1'), 'b1'), 'a1')
   const paused = { ...primary, isClosed: true }
   expect(step({ ...followed, reading: paused, membership: wasFenced })).toMatchObject({
@@ -130,19 +130,19 @@ test('a primary whose standby was lost is released, if it was followed since its
   expect(step({ ...followed, heard: stated() })).toMatchObject({ reason: expect.stringContaining('is also a primary') })
 })
 
-test('nobody reads what a primary knew before the fence of its node: pods would start again that have run elsewhere since', () => {
-  const alone = { reading: primary, heard: undefined, kept: kept({ newestEpoch: 0 }) }
+test('a primary does not serve data from before the fence of its node', () => {
+  const alone = { reading: primary, heard: undefined, stored: stored({ newestEpoch: 0 }) }
   const back = unfencing(fencing(first, 'b1'), 'b1')
   expect(step({ ...alone, membership: fencing(back, 'a1') })).toMatchObject({ action: 'pause', isPermitNeeded: false })
   expect(step({ ...alone, membership: back, isContained: true, isStarting: true })).toMatchObject({ action: 'pause' })
 })
 
-test('where another tool promotes, roomfence does not', () => {
+test('roomfence does not promote if another tool would', () => {
   expect(step({ reading: { ...standby, otherTools: ['patroni'] } })).toMatchObject({ reason: expect.stringContaining('two primaries') })
 })
 
-test('an instance without which the other one went on is closed, and opens only when it is the newest again', () => {
-  const back = { membership: fencing(first, 'b1'), isContained: true, reading: primary, kept: kept({ newestEpoch: 0 }) }
+test('an instance is closed after the other one takes over, and reopens only when it is the newest again', () => {
+  const back = { membership: fencing(first, 'b1'), isContained: true, reading: primary, stored: stored({ newestEpoch: 0 }) }
   const wentOn = stated({ epoch: fencing(first, 'b1').epoch, wentOnFor: 1 })
   expect(step({ ...back, heard: stated() })).toEqual({ kind: 'none' })
   expect(step({ ...back, heard: wentOn })).toMatchObject({ action: 'close' })
@@ -154,16 +154,16 @@ test('an instance without which the other one went on is closed, and opens only 
   expect(isNewest({ ...lost, ...closed, membership, heard: stated({ epoch: membership.epoch, wentOnFor: 1 }) })).toBe(false)
 })
 
-test('a primary is not called old by a node that remembers as little, and whose instance does not answer', () => {
+test('a node that also lost its state, and whose instance does not answer, does not declare the primary outdated', () => {
   const membership = unfencing(fencing(first, 'b1'), 'b1')
   const { epoch } = membership
-  const speaker = { membership, self: a1, other: b1, lastAction: undefined, kept: newMemory(epoch), sequence: 1, ...silent }
+  const speaker = { membership, self: a1, other: b1, lastAction: undefined, stored: newMemory(epoch), sequence: 1, ...silent }
   const quiet = { statement: datastoreStatement(undefined, undefined, speaker), atMs: AT_MS - 1_000 }
-  const here = { membership, reading: primary, heard: quiet, kept: newMemory(epoch) }
+  const here = { membership, reading: primary, heard: quiet, stored: newMemory(epoch) }
   expect(step(here)).toEqual({ kind: 'none' })
   expect(isNewest({ ...lost, ...here })).toBe(false)
   // Who remembers its fence, and was not seen to have every write since, may have been left behind. But the other one may be lost as well.
-  const closed = { ...here, kept: kept({ newestEpoch: 0 }), reading: { ...primary, isClosed: true } }
+  const closed = { ...here, stored: stored({ newestEpoch: 0 }), reading: { ...primary, isClosed: true } }
   expect(step({ ...closed, reading: primary })).toMatchObject({ action: 'close' })
   expect(step({ ...closed, lastAction: 'close' })).toMatchObject({ next: expect.stringContaining('start the instance on a1 first') })
   // Both take writes: one of them went on.
@@ -171,8 +171,8 @@ test('a primary is not called old by a node that remembers as little, and whose 
   expect(step({ ...here, heard: other })).toMatchObject({ action: 'close' })
 })
 
-test('without a permit a primary serves only while it is seen that the other instance has not gone on', () => {
-  const alone = { membership: first, reading: primary, isContained: true, kept: kept({ newestEpoch: 0 }) }
+test('without a permit, a primary serves only while the other instance is known not to have taken over', () => {
+  const alone = { membership: first, reading: primary, isContained: true, stored: stored({ newestEpoch: 0 }) }
   const long = { statement: stated().statement, atMs: AT_MS - 5_001 }
   const followed = { ...primary, followedTo: 900 }
   expect(step({ ...alone, heard: long })).toMatchObject({ action: 'pause', isPermitNeeded: false })
@@ -195,19 +195,19 @@ test('without a permit a primary serves only while it is seen that the other ins
   for (const lastAction of ['close', undefined] as const) expect(step({ ...closedAndFollowed, lastAction })).toEqual({ kind: 'none' })
 })
 
-test('a primary that went on alone serves on without a permit, while the other node is fenced', () => {
+test('a primary that took over keeps serving without a permit while the other node is fenced', () => {
   const membership = fencing(first, 'a1')
   const alone = { membership, reading: primary, isContained: true, heard: undefined }
-  expect(step({ ...alone, kept: kept({ settledFence: 1, releasedFence: 1 }) })).toEqual({ kind: 'none' })
-  expect(step({ ...alone, kept: kept({ settledFence: 1 }) })).toMatchObject({ action: 'pause' })
+  expect(step({ ...alone, stored: stored({ settledFence: 1, releasedFence: 1 }) })).toEqual({ kind: 'none' })
+  expect(step({ ...alone, stored: stored({ settledFence: 1 }) })).toMatchObject({ action: 'pause' })
   const since = { ...alone, membership: unfencing(membership, 'a1') }
-  expect(step({ ...since, kept: kept({ settledFence: 1, releasedFence: 1 }) })).toMatchObject({ action: 'pause' })
+  expect(step({ ...since, stored: stored({ settledFence: 1, releasedFence: 1 }) })).toMatchObject({ action: 'pause' })
 })
 
 test('the instance of a fenced node serves until the other one follows it, and then hands over with every write', () => {
   const membership = fencing(first, 'a1')
   const { epoch } = membership
-  const leaving = { membership, self: a1, other: b1, isContained: true, heard: stated({ role: 'standby', epoch }), kept: newMemory(0) }
+  const leaving = { membership, self: a1, other: b1, isContained: true, heard: stated({ role: 'standby', epoch }), stored: newMemory(0) }
   const statementOn = (reading: InstanceReading, lastAction: Action | undefined = 'close') => {
     const speaker = { ...leaving, lastAction, sequence: 1, ...silent }
     return datastoreStatement(reading, lockedSince(undefined, reading, speaker), speaker)
@@ -243,15 +243,15 @@ test('the instance of a fenced node serves until the other one follows it, and t
   expect(hearing(last, later)).toMatchObject({ reason: expect.stringContaining('for an earlier fence') })
 })
 
-test('when the other room is back and has caught up, writes wait for it again', () => {
+test('writes wait for the standby again once its room has returned and caught up', () => {
   const together = { membership: first, reading: { ...primary, isWaiting: false, isReleased: true, followedTo: 800 } }
   expect(step(together)).toMatchObject({ action: 'lock' })
   expect(step({ ...together, reading: { ...together.reading, position: 2 ** 30 } })).toEqual({ kind: 'none' })
   expect(step({ membership: first, reading: { ...standby, isReleased: true } })).toMatchObject({ action: 'lock' })
 })
 
-test('a primary vouches for its standby once all that it acknowledged alone has arrived there', () => {
-  const speaker = { membership: first, self: a1, other: b1, lastAction: undefined, kept: newMemory(0), sequence: 1, ...silent }
+test('a primary vouches for its standby once the standby has all writes that were acknowledged without it', () => {
+  const speaker = { membership: first, self: a1, other: b1, lastAction: undefined, stored: newMemory(0), sequence: 1, ...silent }
   const needing = { ...primary, isLocked: true, followedTo: 900, position: 1_000 }
   const since = lockedSince(undefined, needing, speaker)
   expect(datastoreStatement(needing, since, speaker)).toMatchObject({ vouchesFor: null, confirmed: 900 })
@@ -261,24 +261,24 @@ test('a primary vouches for its standby once all that it acknowledged alone has 
   expect(datastoreStatement(undefined, undefined, speaker)).toMatchObject({ role: 'unknown', vouchesFor: null })
 })
 
-test('a node says that it went on for every fence for which it may have', () => {
+test('a node reports a takeover for every fence in which it may have taken over', () => {
   const speaker = {
     membership: fencing(first, 'a1'),
     self: b1,
     other: a1,
     lastAction: undefined,
-    kept: newMemory(0),
+    stored: newMemory(0),
     sequence: 1,
     ...silent,
   }
   expect(datastoreStatement(primary, undefined, speaker).wentOnFor).toBe(0)
-  expect(datastoreStatement(primary, undefined, { ...speaker, kept: kept({ settledFence: 1 }) }).wentOnFor).toBe(1)
+  expect(datastoreStatement(primary, undefined, { ...speaker, stored: stored({ settledFence: 1 }) }).wentOnFor).toBe(1)
   // Its memory was lost meanwhile.
-  expect(datastoreStatement(primary, undefined, { ...speaker, kept: newMemory(5) }).wentOnFor).toBe(1)
-  expect(datastoreStatement(standby, undefined, { ...speaker, kept: newMemory(5) }).wentOnFor).toBe(0)
+  expect(datastoreStatement(primary, undefined, { ...speaker, stored: newMemory(5) }).wentOnFor).toBe(1)
+  expect(datastoreStatement(standby, undefined, { ...speaker, stored: newMemory(5) }).wentOnFor).toBe(0)
 })
 
-test('an asynchronous standby goes on by itself once its secured primary has certainly stopped, and gives up no more than it may', () => {
+test('an asynchronous standby takes over once its secured primary has certainly stopped, within the allowed data loss', () => {
   const behind = { heard: stated({ vouchesFor: null, isSecured: true }), mayGiveUpMs: 2_000, otherStopsAtMs: AT_MS }
   expect(step(behind)).toMatchObject({ kind: 'settled', isGivingUp: true, why: expect.stringContaining('a loss of 1.5 s of writes') })
   expect(step({ ...behind, otherStopsAtMs: AT_MS + 1 })).toEqual({ kind: 'none' })
@@ -315,7 +315,7 @@ test('a secured primary without a permit serves only while the other node answer
   ])
 })
 
-test('a statement that was answered counts from when it was made, in this life alone', () => {
+test('an answered statement counts from when it was sent, and only within the same process', () => {
   const sent = new Map()
   for (let sequence = 1; sequence <= 40; sequence++) noteSent(sent, { sequence, vouchesFor: null }, sequence * 1_000)
   const answering = (answers: number) => answeredAtMs(sent, stated({ answers }))
@@ -324,26 +324,26 @@ test('a statement that was answered counts from when it was made, in this life a
   expect(countedOnUntilMs(stated(), 0)).toBe(AT_MS + 1_000)
 })
 
-test('writes go on without the standby for an operator, once the other node has heard that nobody vouches for it', () => {
+test('an operator’s release waits until the other node knows that the primary no longer vouches for it', () => {
   const asked = { ...newMemory(0), releaseAskedIn: first.epoch }
-  const both: TakeoverFacts = { ...lost, membership: first, self: a1, other: b1, heard: stated({ role: 'standby' }), kept: asked }
+  const both: TakeoverFacts = { ...lost, membership: first, self: a1, other: b1, heard: stated({ role: 'standby' }), stored: asked }
   const waiting = { ...primary, followedTo: 900, isLocked: true }
   expect(takeoverStep({ ...both, reading: waiting })).toEqual({ kind: 'none' })
   expect(takeoverStep({ ...both, reading: waiting, isWithdrawn: true })).toMatchObject({ action: 'release' })
   const released = { ...waiting, isWaiting: false, isLocked: false, isReleased: true }
   expect(takeoverStep({ ...both, reading: released, isWithdrawn: true })).toEqual({ kind: 'none' })
-  expect(takeoverStep({ ...both, reading: released, kept: newMemory(0) })).toMatchObject({ action: 'lock' })
+  expect(takeoverStep({ ...both, reading: released, stored: newMemory(0) })).toMatchObject({ action: 'lock' })
   const pair = { membership: first, self: a1, other: b1, lastAction: undefined }
   expect([
-    lockedSince(undefined, waiting, { ...pair, kept: asked }),
-    lockedSince(undefined, waiting, { ...pair, kept: newMemory(0) }),
+    lockedSince(undefined, waiting, { ...pair, stored: asked }),
+    lockedSince(undefined, waiting, { ...pair, stored: newMemory(0) }),
   ]).toEqual([undefined, waiting.position])
   // Whoever was fenced since then waits for the others again.
   const back = unfencing(fencing(first, 'a1', 'a2'), 'a1', 'a2')
-  expect(lockedSince(undefined, waiting, { ...pair, membership: back, kept: asked })).toBe(waiting.position)
+  expect(lockedSince(undefined, waiting, { ...pair, membership: back, stored: asked })).toBe(waiting.position)
 })
 
-test('a statement is withdrawn when the other node answers one that vouches for nobody, and no other is on its way', () => {
+test('a statement is withdrawn once the other node answers one that vouches for no standby, and no other is in flight', () => {
   const sent = new Map()
   const heardOf = (answers: number) => stated({ answers })
   for (const [sequence, vouchesFor] of [

@@ -17,7 +17,7 @@ const IN_TOUCH_MS = 5_000
 export const isCaughtUp = (position: number, followedTo: number): boolean => position - followedTo <= CAUGHT_UP_BYTES
 
 /** What must survive a restart of the agent. Each field is an epoch; 0 means that there was no such fence. */
-export interface KeptDatastore {
+export interface StoredDatastore {
   /** Fences of the other node up to this epoch predate this record. */
   readonly sinceEpoch: number
   /** The last epoch in which the instance here was a primary that had every write; -1: never. */
@@ -32,7 +32,7 @@ export interface KeptDatastore {
   readonly releaseAskedIn: number
 }
 
-export const newMemory = (sinceEpoch: number): KeptDatastore => ({
+export const newMemory = (sinceEpoch: number): StoredDatastore => ({
   sinceEpoch,
   newestEpoch: -1,
   settledFence: 0,
@@ -64,7 +64,7 @@ export interface TakeoverFacts {
   readonly isStarting: boolean
   /** The last action of this agent process. A read cannot distinguish a pause from a close. */
   readonly lastAction: Action | undefined
-  readonly kept: KeptDatastore
+  readonly stored: StoredDatastore
   /** How much of an asynchronous primary's writes may be lost. Above 0, this node secures its instance. */
   readonly mayGiveUpMs: number
   /** When this node sent the statement that the other node last acknowledged; -Infinity if there is none. */
@@ -113,18 +113,18 @@ export const isSinceFence = ({ lastFence }: Member, epoch: number): boolean => l
 const wasSinceFence = (own: Member | undefined, epoch: number): boolean => epoch > (own?.lastFence || -1)
 
 /** The last epoch in which this instance was known to be complete, or -1. */
-const lastNewest = ({ newestEpoch, settledFence, approvedFence }: KeptDatastore): number =>
+const lastNewest = ({ newestEpoch, settledFence, approvedFence }: StoredDatastore): number =>
   Math.max(newestEpoch, settledFence || -1, approvedFence || -1)
 
 /** The other instance may have taken over. A stale API server would then restart pods that have run elsewhere. */
-function isLeftBehind({ membership, self, reading, kept }: TakeoverFacts): boolean {
+function isLeftBehind({ membership, self, reading, stored }: TakeoverFacts): boolean {
   const own = memberOf(membership, self)
-  return reading.role === 'primary' && reading.followedTo === undefined && own !== undefined && !isSinceFence(own, lastNewest(kept))
+  return reading.role === 'primary' && reading.followedTo === undefined && own !== undefined && !isSinceFence(own, lastNewest(stored))
 }
 
 /** A release lasts until an operator ends it or this node is fenced. */
-export const isReleaseAsked = ({ membership, self, kept }: Pick<TakeoverFacts, 'membership' | 'self' | 'kept'>): boolean =>
-  wasSinceFence(memberOf(membership, self), kept.releaseAskedIn)
+export const isReleaseAsked = ({ membership, self, stored }: Pick<TakeoverFacts, 'membership' | 'self' | 'stored'>): boolean =>
+  wasSinceFence(memberOf(membership, self), stored.releaseAskedIn)
 
 /** Whether this is a primary from which the other instance has, or may have, taken over. */
 export function isOld({
@@ -132,23 +132,23 @@ export function isOld({
   self,
   reading,
   heard,
-  kept,
-}: Pick<TakeoverFacts, 'membership' | 'self' | 'reading' | 'heard' | 'kept'>): boolean {
+  stored,
+}: Pick<TakeoverFacts, 'membership' | 'self' | 'reading' | 'heard' | 'stored'>): boolean {
   if (reading.role !== 'primary' || !heard) return false
-  const newest = Math.max(0, lastNewest(kept))
+  const newest = Math.max(0, lastNewest(stored))
   if (heard.statement.wentOnFor !== null) return heard.statement.wentOnFor > newest
   // The other node has no record, as after the first start. Closing for that alone could discard the only good copy.
   const lastFence = memberOf(membership, self)?.lastFence ?? 0
-  return lastFence > newest && lastFence > kept.sinceEpoch
+  return lastFence > newest && lastFence > stored.sinceEpoch
 }
 
 /** Whether this primary has every write: the other instance follows it, or reports no writes of its own since. */
-export function isNewest({ membership, self, reading, heard, kept }: TakeoverFacts): boolean {
+export function isNewest({ membership, self, reading, heard, stored }: TakeoverFacts): boolean {
   if (memberOf(membership, self)?.standing === 'fenced' || reading.role !== 'primary') return false
   if (reading.followedTo !== undefined) return true
   // A node in the current epoch does not take over for an earlier fence.
   if (heard?.statement.epoch !== membership.epoch) return false
-  const latest = lastNewest(kept)
+  const latest = lastNewest(stored)
   // The other node has no record of earlier fences, so this instance must have been complete since its own last fence.
   if (heard.statement.wentOnFor === null) return wasSinceFence(memberOf(membership, self), latest)
   return heard.statement.wentOnFor <= latest
@@ -190,7 +190,7 @@ function closing(facts: TakeoverFacts, isOtherLost: boolean): TakeoverStep {
  * without an API server no node could come back.
  */
 function withoutPermit(facts: TakeoverFacts, { standing, lastFence }: Member): TakeoverStep {
-  const { reading, heard, membership, other, kept, lastAction } = facts
+  const { reading, heard, membership, other, stored, lastAction } = facts
   if (reading.role !== 'primary') return { kind: 'none' }
   const isFollowed = reading.followedTo !== undefined
   const isAgreed = isHeardNow(facts) && heard?.statement.epoch === membership.epoch
@@ -202,7 +202,7 @@ function withoutPermit(facts: TakeoverFacts, { standing, lastFence }: Member): T
       : actAnyway('close', `this node is fenced, and the instance on ${other} takes over`)
   if (facts.mayGiveUpMs > 0) return securing(facts, isAgreed)
   // The other instance cannot take over: it has not been vouched for since this one was released.
-  const isAlone = standing === 'fenced' && kept.releasedFence === lastFence
+  const isAlone = standing === 'fenced' && stored.releasedFence === lastFence
   // A fenced node knows that the others continue without it.
   const isStarting = facts.isStarting && !isHandingOver(facts) && !isLeftBehind(facts)
   const mayServe = isFollowed || isHeardNow(facts) || isAlone || isStarting
@@ -252,12 +252,13 @@ function together(facts: TakeoverFacts): TakeoverStep {
     : { kind: 'none' }
 }
 
-const isApproved = ({ kept, isOtherOff }: TakeoverFacts, { lastFence }: Member): boolean => kept.approvedFence === lastFence && isOtherOff
+const isApproved = ({ stored, isOtherOff }: TakeoverFacts, { lastFence }: Member): boolean =>
+  stored.approvedFence === lastFence && isOtherOff
 
 function takingOver(facts: TakeoverFacts, lost: Member, own: Member): TakeoverStep {
-  const { reading, kept, other } = facts
+  const { reading, stored, other } = facts
   const fence = lost.lastFence
-  if (kept.releasedFence === fence)
+  if (stored.releasedFence === fence)
     // If the old primary still runs, hold-datastore.sh has closed this instance at its start.
     return reading.role === 'primary' && reading.isClosed
       ? act('open', `the local instance has been the primary since ${other} was fenced`)
@@ -265,7 +266,7 @@ function takingOver(facts: TakeoverFacts, lost: Member, own: Member): TakeoverSt
   const forbidding = forbiddingPrecondition(reading, facts.heard?.statement)
   if (forbidding) return { kind: 'wait', reason: forbidding.reason, next: forbidding.next }
   const isAskedFor = isApproved(facts, lost)
-  if (kept.settledFence !== fence && !isAskedFor) {
+  if (stored.settledFence !== fence && !isAskedFor) {
     const answer = hasAllWrites(facts, own, lost)
     const why = `the local instance has every write that ${other} acknowledged`
     if (answer.isSettled) return { kind: 'settled', fence, why, isGivingUp: false }
@@ -308,8 +309,8 @@ const no = (reason: string): Answer => ({ isSettled: false, reason })
 const hasAllWrites = (facts: TakeoverFacts, own: Member, lost: Member): Answer =>
   facts.reading.role === 'primary' ? isOnlyPrimary(facts, own) : isVouchedStandby(facts, own, lost)
 
-function isOnlyPrimary({ other, kept, heard }: TakeoverFacts, own: Member): Answer {
-  const latest = lastNewest(kept)
+function isOnlyPrimary({ other, stored, heard }: TakeoverFacts, own: Member): Answer {
+  const latest = lastNewest(stored)
   if (latest < 0 || !isSinceFence(own, latest))
     return no(
       latest < 0

@@ -11,7 +11,7 @@ function rack(silenced: readonly string[], bootIdAfter = 'second', sleep = async
   }
   return {
     commands,
-    result: testMapping({ node: 'b1', feeds: [feed], heard, offWithinMs: 1_000, bootWithinMs: 60_000, sleep, print: () => undefined }),
+    result: testMapping({ node: 'b1', feeds: [feed], heard, offTimeoutMs: 1_000, bootTimeoutMs: 60_000, sleep, print: () => undefined }),
   }
 }
 
@@ -32,7 +32,7 @@ test.each([
   expect(commands).toEqual(['off', 'on'])
 })
 
-test('a record holds for one node and its outlets, however they are written', () => {
+test('a recorded test is valid for one node and its outlets, regardless of their notation', () => {
   const digest = (node: string, options: Record<string, string | number>) => mappingDigest(node, [{ agent: 'fence_apc', options }])
   const tested = digest('b1', { ip: 'pdu', plug: 3 })
   expect(digest('b1', { plug: '3', ip: 'pdu' })).toBe(tested)
@@ -56,8 +56,8 @@ test('a second feed that does not power the node fails the test', async () => {
     node: 'b1',
     feeds,
     heard,
-    offWithinMs: 1,
-    bootWithinMs: 1,
+    offTimeoutMs: 1,
+    bootTimeoutMs: 1,
     sleep: async () => undefined,
     print: () => undefined,
   })

@@ -2,68 +2,85 @@
 import { createHash } from 'node:crypto'
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
-import { nodeId } from '../../consensus/protocol/ids.ts'
+import { type NodeId, nodeId } from '../../consensus/protocol/ids.ts'
 import { memberOf } from '../../consensus/protocol/membership.ts'
 import { readSmallFile } from '../../lib/disk/files.ts'
 import { type ProgramResult, runProgram } from '../../lib/exec.ts'
 import { realClock } from '../../lib/time/clock.ts'
-import { createTurns } from '../../lib/time/poll.ts'
+import { Semaphore } from '../../lib/time/poll.ts'
 import { type FeedConfiguration, feedText, isCredential, NO_POWER, whyRefused } from '../config/power-schema.ts'
-import type { Plugin, PowerContext, PowerState, PowerSwitch, SwitchOutcome } from '../plugin.ts'
+import type { Plugin, PowerContext, PowerReading, PowerState, PowerSwitch, SwitchOutcome } from '../plugin.ts'
 
 export const fenceAgentPlugin: Plugin = {
   power: (context) =>
-    Object.entries(context.configuration.power.fenceAgents).map(([node, { feeds, tested }]) => switchOf(node, feeds, tested, context)),
+    Object.entries(context.configuration.power.fenceAgents).map(
+      ([node, { feeds, tested }]) => new FeedSwitch(node, feeds, tested, context),
+    ),
 }
 
-function switchOf(node: string, configured: readonly FeedConfiguration[], tested: string, context: PowerContext): PowerSwitch {
-  const { configuration, nowMs, state, log } = context
-  const feeds = configured.map((feed) => createFeed(feed, configuration.power.secretDirectory))
-  const isTested = tested.startsWith(mappingDigest(node, configured))
-  let running = 0
+class FeedSwitch implements PowerSwitch {
+  readonly node: NodeId
+  readonly name: string
+  readonly #context: PowerContext
+  readonly #feeds: readonly Feed[]
+  readonly #isTested: boolean
   /** For each feed, the fence under which it last reported ON. */
-  const onUnderFence = new Map<number, number | undefined>()
-  const statuses = async (): Promise<readonly PowerState[]> => {
-    const found = await statusOfAll(feeds)
-    if (!isTested) throw new Error(`these feeds have no recorded test: roomfence power-test --node ${node} --by NAME`)
+  readonly #onUnderFence = new Map<number, number | undefined>()
+  #running = 0
+
+  constructor(node: string, configured: readonly FeedConfiguration[], tested: string, context: PowerContext) {
+    this.node = nodeId(node)
+    this.name = `the power switch of ${node}`
+    this.#context = context
+    this.#feeds = configured.map((feed) => new AgentFeed(feed, context.configuration.power.secretDirectory))
+    this.#isTested = tested.startsWith(mappingDigest(node, configured))
+  }
+
+  /** One feed that wrongly reports OFF would never be cut. So it costs the whole switch its trust, until all feeds report ON. */
+  async verify(): Promise<PowerState> {
+    return (await this.#statuses()).includes('off') ? 'off' : 'on'
+  }
+
+  async read(): Promise<PowerReading> {
+    const readAtMs = this.#context.nowMs()
+    const { membership } = this.#context.state().durable
+    const lastFence = membership && memberOf(membership, this.node)?.lastFence
+    const found = await this.#statuses()
+    for (const [index, power] of found.entries()) if (power === 'on') this.#onUnderFence.set(index, lastFence)
+    // Some agents report every unexpected answer as OFF. So only a change from ON during this fence is believed.
+    const isDoubtful = lastFence === undefined || found.some((_, index) => this.#onUnderFence.get(index) !== lastFence)
+    const [first = 'unknown', ...others] = found
+    return {
+      power: others.every((one) => one === first) ? first : 'unknown',
+      isDoubtful,
+      switchTo: async (power) => this.#switchTo(power, readAtMs),
+    }
+  }
+
+  async isBusy(): Promise<boolean> {
+    // These devices have no task list. One that answers a new request is taken to have finished the earlier ones.
+    await statusOfAll(this.#feeds)
+    return this.#running > 0
+  }
+
+  async close(): Promise<void> {}
+
+  async #statuses(): Promise<readonly PowerState[]> {
+    const found = await statusOfAll(this.#feeds)
+    if (!this.#isTested) throw new Error(`these feeds have no recorded test: roomfence power-test --node ${this.node} --by NAME`)
     return found
   }
-  const switchTo = async (power: 'on' | 'off', readAtMs: number): Promise<SwitchOutcome> => {
+
+  async #switchTo(power: 'on' | 'off', readAtMs: number): Promise<SwitchOutcome> {
+    const { state, nowMs, log } = this.#context
     const { timings } = state()
     // Other agents assume that an order has been sent, if ever, one quarantine after they learned of it.
-    const withinMs = Math.min(timings.apiCallMs, readAtMs + 1.5 * timings.apiCallMs - nowMs())
-    running += 1
-    const errors = await switchAll(feeds, power, withinMs)
-    running -= 1
-    if (errors.length > 0) log.warn({ node, errors }, `cannot switch every feed of ${node} ${power}`)
+    const timeoutMs = Math.min(timings.apiCallMs, readAtMs + 1.5 * timings.apiCallMs - nowMs())
+    this.#running += 1
+    const errors = await switchAll(this.#feeds, power, timeoutMs)
+    this.#running -= 1
+    if (errors.length > 0) log.warn({ node: this.node, errors }, `cannot switch every feed of ${this.node} ${power}`)
     return { kind: errors.length === 0 ? 'accepted' : 'open' }
-  }
-  return {
-    node: nodeId(node),
-    name: `the power switch of ${node}`,
-    // One feed that wrongly reports OFF would never be cut. So it costs the whole switch its trust, until all feeds report ON.
-    verify: async () => ((await statuses()).includes('off') ? 'off' : 'on'),
-    read: async () => {
-      const readAtMs = nowMs()
-      const { membership } = state().durable
-      const lastFence = membership && memberOf(membership, nodeId(node))?.lastFence
-      const found = await statuses()
-      for (const [index, power] of found.entries()) if (power === 'on') onUnderFence.set(index, lastFence)
-      // Some agents report every unexpected answer as OFF. So only a change from ON during this fence is believed.
-      const isDoubtful = lastFence === undefined || found.some((_, index) => onUnderFence.get(index) !== lastFence)
-      const [first = 'unknown', ...others] = found
-      return {
-        power: others.every((one) => one === first) ? first : 'unknown',
-        isDoubtful,
-        switchTo: async (power) => switchTo(power, readAtMs),
-      }
-    },
-    isBusy: async () => {
-      // These devices have no task list. One that answers a new request is taken to have finished the earlier ones.
-      await statusOfAll(feeds)
-      return running > 0
-    },
-    close: async () => undefined,
   }
 }
 
@@ -71,9 +88,9 @@ function switchOf(node: string, configured: readonly FeedConfiguration[], tested
 
 /** Both calls reject unless the agent gives a clear answer. */
 export interface Feed {
-  readonly status: () => Promise<'on' | 'off'>
-  /** No process of the call is left after `withinMs`. */
-  readonly switchTo: (power: 'on' | 'off', withinMs: number) => Promise<void>
+  status(): Promise<'on' | 'off'>
+  /** No process of the call is left after `timeoutMs`. */
+  switchTo(power: 'on' | 'off', timeoutMs: number): Promise<void>
 }
 
 type Options = Readonly<Record<string, string | number | boolean>>
@@ -81,9 +98,9 @@ type Options = Readonly<Record<string, string | number | boolean>>
 const STATUS_TIMEOUT_MS = 15_000
 const OUTPUT_LIMIT_BYTES = 256_000
 /** Each call starts a Python interpreter inside the agent's memory limit. */
-const readInTurn = createTurns(3)
+const reads = new Semaphore(3)
 /** Commands must not wait behind reads of a dead device. */
-const switchInTurn = createTurns(2)
+const commands = new Semaphore(2)
 
 /** Each file `SECRET.OPTION` is one option. The files are read for every call, so a new password applies at once. */
 function readSecret(directory: string, secret: string | undefined): Readonly<Record<string, string>> {
@@ -104,8 +121,8 @@ function inputOf(options: Options): string {
 }
 
 async function run(agent: string, options: Options, untilMs: number): Promise<ProgramResult> {
-  const inTurn = options['action'] === 'off' || options['action'] === 'on' ? switchInTurn : readInTurn
-  return inTurn(async () => {
+  const semaphore = options['action'] === 'off' || options['action'] === 'on' ? commands : reads
+  return semaphore.run(async () => {
     const timeoutMs = Math.floor(untilMs - realClock.nowMs())
     if (timeoutMs <= 0) throw new Error(`${agent} could not start in time`)
     const whenMissing = 'install fence-agents in the image, as docs/integrations/power.md describes'
@@ -113,40 +130,49 @@ async function run(agent: string, options: Options, untilMs: number): Promise<Pr
   })
 }
 
-export function createFeed({ agent, options, secret }: FeedConfiguration, secretDirectory: string): Feed {
-  let metadata: string | undefined
-  const call = async (action: 'status' | 'on' | 'off', withinMs: number): Promise<ProgramResult & { readonly failure: string }> => {
-    const untilMs = realClock.nowMs() + withinMs
-    const credentials = readSecret(secretDirectory, secret)
+export class AgentFeed implements Feed {
+  readonly #configuration: FeedConfiguration
+  readonly #secretDirectory: string
+  #metadata: string | undefined
+
+  constructor(configuration: FeedConfiguration, secretDirectory: string) {
+    this.#configuration = configuration
+    this.#secretDirectory = secretDirectory
+  }
+
+  async status(): Promise<'on' | 'off'> {
+    const { exitCode, stdout, failure } = await this.#call('status', STATUS_TIMEOUT_MS)
+    if (exitCode === 0 && /^Status: ON$/m.test(stdout)) return 'on'
+    // Code 2 alone is not enough: it also means a usage error.
+    if (exitCode === 2 && /^Status: OFF$/m.test(stdout)) return 'off'
+    throw new Error(failure)
+  }
+
+  async switchTo(power: 'on' | 'off', timeoutMs: number): Promise<void> {
+    const { exitCode, failure } = await this.#call(power, timeoutMs)
+    if (exitCode !== 0) throw new Error(failure)
+  }
+
+  async #call(action: 'status' | 'on' | 'off', timeoutMs: number): Promise<ProgramResult & { readonly failure: string }> {
+    const { secret, agent, options } = this.#configuration
+    const untilMs = realClock.nowMs() + timeoutMs
+    const credentials = readSecret(this.#secretDirectory, secret)
     // The recorded test covers only the configuration, so the Secret must not select a device or an outlet.
     const stray = Object.keys(credentials).find((name) => !isCredential(name) && name !== 'username' && name !== 'login')
     if (stray !== undefined) throw new Error(`${stray} is not a credential: move it from the Secret to the feed's options`)
-    metadata ||= (await run(agent, { action: 'metadata' }, untilMs)).stdout
-    const refusal = whyUnsuitable(agent, Object.keys({ ...options, ...credentials }), metadata)
+    this.#metadata ||= (await run(agent, { action: 'metadata' }, untilMs)).stdout
+    const refusal = whyUnsuitable(agent, Object.keys({ ...options, ...credentials }), this.#metadata)
     if (refusal !== undefined) throw new Error(`${agent} is refused: ${refusal}`)
     const result = await run(agent, { ...credentials, ...options, action }, untilMs)
     const line = /ERROR: (.+)/.exec(result.stderr)?.[1] ?? result.stderr.trim().split('\n').at(-1) ?? ''
     const redacted = Object.values(credentials).reduce((text, value) => (value === '' ? text : text.replaceAll(value, '***')), line)
     return { ...result, failure: `${agent} ${action} exited with code ${result.exitCode}: ${redacted.slice(0, 200)}` }
   }
-  return {
-    status: async () => {
-      const { exitCode, stdout, failure } = await call('status', STATUS_TIMEOUT_MS)
-      if (exitCode === 0 && /^Status: ON$/m.test(stdout)) return 'on'
-      // Code 2 alone is not enough: it also means a usage error.
-      if (exitCode === 2 && /^Status: OFF$/m.test(stdout)) return 'off'
-      throw new Error(failure)
-    },
-    switchTo: async (power, withinMs) => {
-      const { exitCode, failure } = await call(power, withinMs)
-      if (exitCode !== 0) throw new Error(failure)
-    },
-  }
 }
 
 /** Tries every feed, and waits for all of them even if one fails. @returns the errors. */
-async function switchAll(feeds: readonly Feed[], power: 'on' | 'off', withinMs: number): Promise<readonly string[]> {
-  const results = await Promise.allSettled(feeds.map(async (feed) => feed.switchTo(power, withinMs)))
+async function switchAll(feeds: readonly Feed[], power: 'on' | 'off', timeoutMs: number): Promise<readonly string[]> {
+  const results = await Promise.allSettled(feeds.map(async (feed) => feed.switchTo(power, timeoutMs)))
   return results.flatMap((result) => (result.status === 'rejected' ? [String(result.reason)] : []))
 }
 
@@ -173,8 +199,8 @@ export interface MappingTest {
   /** The boot id of every node that sends heartbeats now. */
   readonly heard: () => Promise<ReadonlyMap<string, string>>
   /** The same limit as in a real fence. */
-  readonly offWithinMs: number
-  readonly bootWithinMs: number
+  readonly offTimeoutMs: number
+  readonly bootTimeoutMs: number
   /** Rejects when the operator interrupts the test. */
   readonly sleep: (ms: number) => Promise<void>
   readonly print: (line: string) => void
@@ -187,32 +213,32 @@ const LOOK_EVERY_MS = 10_000
 
 /** @throws Error with the reason if the feeds do not power exactly this node. */
 export async function testMapping(test: MappingTest): Promise<void> {
-  const { node, feeds, heard, bootWithinMs, sleep, print } = test
+  const { node, feeds, heard, bootTimeoutMs, sleep, print } = test
   if ((await statusOfAll(feeds)).includes('off')) throw new Error('a feed is already off: switch all feeds on first')
   const before = await heard()
   if (!before.has(node)) throw new Error(`${node} sends no heartbeats: start it and its agent first`)
   print(`The power is cut in ${COUNTDOWN_MS / 1000} s. Press Ctrl-C to cancel.`)
   await sleep(COUNTDOWN_MS)
   // Otherwise a wrong outlet would pass while the power supply on the right one is broken.
-  for (const [index, kept] of feeds.length > 1 ? feeds.entries() : []) {
+  for (const [index, remaining] of feeds.length > 1 ? feeds.entries() : []) {
     print(`Checking that ${node} runs on feed ${index + 1} alone.`)
     const isRunning = await survives(
       test,
-      feeds.filter((feed) => feed !== kept),
+      feeds.filter((feed) => feed !== remaining),
       before,
     )
     if (!isRunning) throw new Error(`${node} does not run on feed ${index + 1} alone: check that outlet and its power supply`)
   }
   print(`Switching off all feeds of ${node} for ${STAY_OFF_MS / 1000} s.`)
   if (await survives(test, feeds, before)) throw new Error(`${node} still runs: a feed is missing or wrong in power.fenceAgents`)
-  for (let waitedMs = 0; waitedMs < bootWithinMs; waitedMs += LOOK_EVERY_MS) {
+  for (let waitedMs = 0; waitedMs < bootTimeoutMs; waitedMs += LOOK_EVERY_MS) {
     print(`Waiting for ${node} to boot (${waitedMs / 1000} s). Start it only if you see that it is off. Never restart it.`)
     await sleep(LOOK_EVERY_MS)
     const bootId = (await heard()).get(node)
     if (bootId === before.get(node)) throw new Error(`${node} was silent but did not reboot: the feeds may power its network switch`)
     if (bootId !== undefined) return
   }
-  throw new Error(`${node} did not return within ${bootWithinMs / 1000} s: start it, and repeat the test with a longer --wait`)
+  throw new Error(`${node} did not return within ${bootTimeoutMs / 1000} s: start it, and repeat the test with a longer --wait`)
 }
 
 /** Cuts these feeds, observes the node, and restores the power. */
@@ -226,10 +252,10 @@ async function survives(test: MappingTest, cut: readonly Feed[], before: Readonl
 }
 
 async function observeWithout(test: MappingTest, cut: readonly Feed[], before: ReadonlyMap<string, string>): Promise<boolean> {
-  const { node, heard, sleep, offWithinMs } = test
+  const { node, heard, sleep, offTimeoutMs } = test
   // Rejects if the operator has interrupted the test meanwhile.
   await sleep(0)
-  const [error] = await switchAll(cut, 'off', offWithinMs)
+  const [error] = await switchAll(cut, 'off', offTimeoutMs)
   if (error !== undefined) throw new Error(error)
   await sleep(STAY_OFF_MS)
   const left = await heard()

@@ -9,7 +9,7 @@ import { nodeId } from '../../consensus/protocol/ids.ts'
 import type { Input } from '../../consensus/protocol/state.ts'
 import { redfishPlugin } from './redfish/plugin.ts'
 import { createBmc } from './redfish/redfish.ts'
-import { type PowerSwitches, createPowerSwitches } from './switches.ts'
+import { PowerSwitches } from './switches.ts'
 
 const b1 = nodeId('b1')
 const UUID = '4c4c4544-0042-3510-8058-b9c04f4b4e31'
@@ -33,7 +33,7 @@ const log = new Proxy({}, { get: () => (_: object, text: string) => void lines.p
 
 /** Long after the start, so that all is due. */
 function start(more: object = {}): PowerSwitches {
-  return createPowerSwitches({
+  return new PowerSwitches({
     configuration: {
       node: 'a1',
       stateDirectory: directory,
@@ -118,8 +118,8 @@ afterEach(async () => {
   await rm(directory, { recursive: true })
 })
 
-describe('in quiet times', () => {
-  it('the machine of a node is found by its UUID among those of a chassis, and kept on disk', async () => {
+describe('while no node is fenced', () => {
+  it('a node’s machine is found in a chassis by its UUID, and the binding is saved', async () => {
     server.systems = { two: systemOf('two', { UUID: 'f0f0f0f0-0042-3510-8058-b9c04f4b4e31' }), one: systemOf('one') }
     await look()
     expect(bmcs.status()).toEqual([{ node: b1, problem: undefined }])
@@ -164,7 +164,7 @@ describe('in quiet times', () => {
     expect(server.requests).not.toContain(RESET)
   })
 
-  it('a serial number that was typed for the wrong node has nobody else switched off', async () => {
+  it('a serial number that is configured for the wrong node powers off no other machine', async () => {
     await bmcs.stop()
     Object.assign(systemUuids, { b1: '4c4c4544-0042-3510-8058-b9c04f4b4e99', b2: UUID })
     bmcs = start({ serials: { b1: 'CZ1' } })
@@ -193,7 +193,7 @@ describe('in quiet times', () => {
     expect(lists).toBe(1)
   })
 
-  it('a BMC that is silent is in the log once', async () => {
+  it('an unreachable BMC is logged once', async () => {
     await server.close()
     for (let i = 0; i < 3; i++) await look()
     expect(lines.filter((line) => line.includes('the BMC of b1'))).toHaveLength(1)
@@ -201,11 +201,11 @@ describe('in quiet times', () => {
   })
 })
 
-describe('of a fenced node', () => {
+describe('for a fenced node', () => {
   const order = { kind: 'switch-off', node: b1, number: 3 } as const
   const isOver = { kind: 'power-ordered', node: b1, number: 3 }
 
-  it('Off alone is Off', async () => {
+  it('only the state Off counts as off', async () => {
     await look()
     fenceB1()
     for (const PowerState of ['Off', 'PoweringOff', 'Paused', 'On', null, 'off']) {
@@ -217,7 +217,7 @@ describe('of a fenced node', () => {
     }
   })
 
-  it('an answer of another machine counts for nothing, and the next one of its own does', async () => {
+  it('an answer from another machine is ignored, and the next one from the right machine counts', async () => {
     await look()
     fenceB1()
     server.systems = { one: systemOf('one', { UUID: '', PowerState: 'Off' }) }
@@ -232,7 +232,7 @@ describe('of a fenced node', () => {
     expect(fed).toContainEqual(expect.objectContaining({ kind: 'power-seen', isOff: true }))
   })
 
-  it('an order is over when it is seen off', async () => {
+  it('a power-off is finished when the BMC reports Off', async () => {
     await look()
     fenceB1()
     expect(await bmcs.ask(order)).toEqual(isOver)
@@ -242,7 +242,7 @@ describe('of a fenced node', () => {
     expect(server.requests.filter((line) => line === RESET)).toHaveLength(1)
   })
 
-  it('nothing is sent without a permit, to a node that is back, or to another machine in its place', async () => {
+  it('no command is sent without a permit, to a node that has returned, or to a different machine', async () => {
     await look()
     expect(await bmcs.ask(order)).toEqual(isOver)
     fenceB1()
@@ -254,7 +254,7 @@ describe('of a fenced node', () => {
     expect(server.requests).not.toContain(RESET)
   })
 
-  it('it is written down before it is sent, and not sent when the permit ends meanwhile', async () => {
+  it('a power-off is recorded before it is sent, and is not sent if the permit ends meanwhile', async () => {
     await look()
     fenceB1()
     let wasSent = true
@@ -267,7 +267,7 @@ describe('of a fenced node', () => {
     expect(server.requests).not.toContain(RESET)
   })
 
-  it('an order without an answer is open until the BMC has nothing left to do', async () => {
+  it('an unanswered power-off stays open until the BMC has no pending tasks', async () => {
     await look()
     fenceB1()
     server.answers.set(RESET, () => undefined)
@@ -279,7 +279,7 @@ describe('of a fenced node', () => {
     expect(await bmcs.ask({ kind: 'look-power', node: b1 })).toMatchObject({ kind: 'power-clear', node: b1, sentAtMs: atMs })
   })
 
-  it('a BMC that is slow is not asked what it has left to do by more and more at once', async () => {
+  it('requests for the tasks of a slow BMC do not pile up', async () => {
     await look()
     server.answers.set('GET /redfish/v1/', () => undefined)
     server.requests.length = 0
@@ -288,7 +288,7 @@ describe('of a fenced node', () => {
     expect(server.requests).toHaveLength(1)
   })
 
-  it('it is switched on for its un-fence where that is configured, and only when it is off', async () => {
+  it('the machine is powered on for its un-fence only if that is configured and it is off', async () => {
     await look()
     fenceB1()
     server.systems = { one: systemOf('one', { PowerState: 'Off' }) }

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, describe, expect, it } from 'vitest'
 import * as z from 'zod/mini'
-import { answerSchema, askHookWithin, EXCHANGE, questionSchema, type StorageQuestion, tryHook } from './hook.ts'
+import { answerSchema, hookCaller, EXCHANGE, questionSchema, type StorageQuestion, tryHook } from './hook.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'roomfence-hook-'))
 afterAll(() => rmSync(folder, { recursive: true }))
@@ -25,7 +25,7 @@ const question: StorageQuestion = {
   fenced: ['b1'],
   rooms: ['b'],
 }
-const ask = askHookWithin({ timeoutMs: 1_500 })
+const ask = hookCaller({ timeoutMs: 1_500 })
 
 it.each([
   ['usable', `echo '{"data":"usable","reason":"in step","more":1}'`, 'in step'],
@@ -36,7 +36,7 @@ it.each([
   ['unknown', `echo '{"data":"usable","reason":"in step"}'; exit 3`, 'exited with code 3'],
   ['unknown', 'sleep 5', '1500 ms'],
   ['unknown', 'yes', 'printed more than'],
-])('%s is what comes of: %s', async (data, script, reason) => {
+])('the answer is %s for: %s', async (data, script, reason) => {
   const answer = await ask(hookOf(script), question)
   expect(answer.data).toBe(data)
   expect(answer.reason).toContain(reason)
@@ -44,20 +44,20 @@ it.each([
   expect(answer.reason).not.toContain('gold')
 })
 
-it('a hook that is not there has not answered', async () => {
+it('a missing hook counts as no answer', async () => {
   expect(await ask(join(folder, 'none'), question)).toMatchObject({ data: 'unknown' })
   expect(await ask('https://127.0.0.1:1/', question)).toMatchObject({ data: 'unknown' })
 })
 
-describe('the kit', () => {
+describe('the hook test', () => {
   const rightOf = async (script: string) => (await tryHook(hookOf(script), question, ask)).map(({ isRight }) => isRight)
 
-  it('passes one that knows its volumes', async () => {
+  it('passes a hook that knows its volumes', async () => {
     const known = `case "$1" in *'"driver":"csi.example.com","handle":"vol-7"'*) d=usable;; *) d=unknown;; esac; echo "{\\"data\\":\\"$d\\",\\"reason\\":\\"\\"}"`
     expect(await rightOf(known)).toEqual([true, true, true, true])
   })
 
-  it('finds one that says usable to everything, and one that says nothing', async () => {
+  it('fails a hook that calls everything usable, and one that prints nothing', async () => {
     expect(await rightOf(`echo '{"data":"usable","reason":""}'`)).toEqual([true, true, false, false])
     expect(await rightOf('exit 1')).toEqual([false, true, true, true])
   })
@@ -75,7 +75,7 @@ describe('the kit', () => {
   })
 })
 
-it('the schema for vendors is that of the code', () => {
+it('the published schema matches the code', () => {
   const file = join(import.meta.dirname, '../../../deploy/storage-hook/schema.json')
   const schema = { question: z.toJSONSchema(questionSchema), answer: z.toJSONSchema(answerSchema) }
   if (process.env['UPDATE_DOCS'] === '1') writeFileSync(file, JSON.stringify(schema))

@@ -2,7 +2,7 @@
 import * as z from 'zod/mini'
 import { readSmallFile } from '../../lib/disk/files.ts'
 import { runProgram } from '../../lib/exec.ts'
-import { createConnections } from '../../lib/http/connections.ts'
+import { Connections } from '../../lib/http/connections.ts'
 import { request } from '../../lib/http/request.ts'
 import type { KubeClient } from '../../lib/kubernetes/client.ts'
 import { paths } from '../../lib/kubernetes/resources.ts'
@@ -55,7 +55,7 @@ export const hookPlugin: Plugin = {
   storage: ({ configuration, client, nowMs }) => {
     const { byDriver, ...limits } = configuration.storageHooks
     const drivers = Object.keys(byDriver)
-    const ask = askHookWithin(limits)
+    const ask = hookCaller(limits)
     return {
       drivers,
       forFence: ({ nodes, rooms }) => {
@@ -85,10 +85,10 @@ export type AskHook = (hook: string, question: StorageQuestion) => Promise<DataA
 const MAX_ANSWER_LENGTH = 64_000
 
 async function post(url: string, body: string, { timeoutMs, caFile }: HookLimits): Promise<string> {
-  const connections = createConnections({
+  const connections = new Connections({
     server: new URL(url).origin,
     tls: () => (caFile === undefined ? {} : { ca: readSmallFile(caFile) }),
-    isKept: false,
+    keepAlive: false,
   })
   const signal = AbortSignal.timeout(timeoutMs)
   try {
@@ -109,7 +109,7 @@ async function run(program: string, question: string, { timeoutMs }: HookLimits)
 }
 
 /** Never rejects: a failure gives `unknown`. */
-export const askHookWithin =
+export const hookCaller =
   (limits: HookLimits): AskHook =>
   async (hook, question) => {
     const body = JSON.stringify(question)
@@ -152,15 +152,15 @@ export async function tryHook(
 ): Promise<readonly HookTrial[]> {
   const question: StorageQuestion = { version: EXCHANGE, ...volume, attributes: {}, fenced: ['lost-1', 'lost-2'], rooms: ['lost'] }
   const first = await ask(hook, question)
-  const again = await Promise.all([ask(hook, question), ask(hook, question)])
+  const repeated = await Promise.all([ask(hook, question), ask(hook, question)])
   const strange = await ask(hook, { ...question, handle: 'roomfence-no-such-volume' })
   const other = await ask(hook, { ...question, driver: 'no.such.driver' })
   return [
     { claim: 'it answers in time, as the schema says, and knows the volume', isRight: first.data !== 'unknown', seen: shown(first) },
     {
       claim: 'asked twice at once, it answers the same',
-      isRight: again.every(({ data }) => data === first.data),
-      seen: again.map(shown).join(' | '),
+      isRight: repeated.every(({ data }) => data === first.data),
+      seen: repeated.map(shown).join(' | '),
     },
     { claim: 'a volume that does not exist is not usable', isRight: strange.data !== 'usable', seen: shown(strange) },
     { claim: "another driver's volume is not usable", isRight: other.data !== 'usable', seen: shown(other) },

@@ -1,10 +1,10 @@
 /** A read-only client for LINSTOR's REST API, which follows no redirects, and the plug-in that waits for a lost controller. Adapter. */
 import { isIPv6 } from 'node:net'
-import { createConnections, type Tls } from '../../lib/http/connections.ts'
+import { Connections, type Tls } from '../../lib/http/connections.ts'
 import { request } from '../../lib/http/request.ts'
 import { at, listAt, numberAt, textAt, texts } from '../../lib/kubernetes/reading.ts'
 import { resourceOfHandle } from '../../lib/kubernetes/volumes.ts'
-import { createPoll } from '../../lib/time/poll.ts'
+import { Poll } from '../../lib/time/poll.ts'
 import type { Env } from '../env.ts'
 import type { Plugin } from '../plugin.ts'
 
@@ -64,7 +64,7 @@ export function linstorAt({ url, secret, timeoutMs = TIMEOUT_MS, maxLength = MAX
     .trim()
   if (token !== '' && protocol !== 'https:' && !LOOPBACK.test(hostname)) throw new Error("LINSTOR's token is sent only over https://")
   const headers = { accept: 'application/json', ...(token !== '' && { authorization: `Bearer ${token}` }) }
-  const connections = createConnections({ server: origin, tls: () => tls })
+  const connections = new Connections({ server: origin, tls: () => tls })
   return {
     ask: async (path) => {
       const call = { url: `${origin}/v1/${path}`, method: 'GET', headers }
@@ -73,7 +73,7 @@ export function linstorAt({ url, secret, timeoutMs = TIMEOUT_MS, maxLength = MAX
       if (answer.status !== 200) throw new Error(`it answers ${answer.status} to GET /v1/${path}`)
       return JSON.parse(text)
     },
-    close: connections.close,
+    close: () => connections.close(),
   }
 }
 
@@ -112,7 +112,7 @@ class ControllerRecovery {
       })
       if (wasWaiting && this.#state !== 'lost') onChange()
     }
-    this.#poll = createPoll(update, { nowMs: env.nowMs, everyMs: POLL_MS, onError: () => {} })
+    this.#poll = new Poll(update, { nowMs: env.nowMs, everyMs: POLL_MS, onError: () => {} })
     this.#poll.runIfDue()
   }
 

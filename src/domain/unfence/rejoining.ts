@@ -5,7 +5,7 @@ import { isKubeError } from '../../lib/kubernetes/errors.ts'
 import { nodeSubject } from '../../lib/kubernetes/events.ts'
 import { readNode } from '../../lib/kubernetes/node.ts'
 import { paths } from '../../lib/kubernetes/resources.ts'
-import { createPoll, type Poll } from '../../lib/time/poll.ts'
+import { Poll } from '../../lib/time/poll.ts'
 import type { Env } from '../env.ts'
 import type { RecordedReturn } from '../failover/fence/fence.ts'
 import { fenceId, returnCommand } from '../failover/fence/names.ts'
@@ -67,7 +67,7 @@ export class Rejoining {
       env.log.debug({ error }, 'could not record what the fenced nodes wait for')
       return NOTE_INTERVAL_MS
     }
-    this.#writing = createPoll((...values) => this.#write(...values), { nowMs: env.nowMs, everyMs: 0, onError })
+    this.#writing = new Poll((...values) => this.#write(...values), { nowMs: env.nowMs, everyMs: 0, onError })
   }
 
   /** Runs on every agent, so that the next coordinator knows how long a node was stable. Only the coordinator acts. */

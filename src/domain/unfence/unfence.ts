@@ -18,7 +18,7 @@ import { readFence, writeFenceStatus } from '../failover/fence/fence-object.ts'
 import type { FenceStatus, RecordedUnfence, VmRecord } from '../failover/fence/fence.ts'
 import { fenceId } from '../failover/fence/names.ts'
 import {
-  isOpenAgain,
+  isUnblocked,
   MADE_BY_US,
   NETWORK_FENCE_CLASSES,
   NETWORK_FENCES,
@@ -108,12 +108,12 @@ export async function finishUnfence(
     }),
   )
   const left = new Set(input.nodes)
-  const openAll = createOpening(input, left)
+  const unblocker = new NodeUnblocker(input, left)
   while (!signal.aborted) {
     try {
       // Written first: an agent that still executes the fence then leaves these nodes alone.
       await recordUnfence(client, fenceId(input.lastFence), entries)
-      const closed = await openAll()
+      const closed = await unblocker.unblock()
       const refused: unknown[] = []
       for (const node of left) {
         if (closed.has(node)) continue
@@ -145,24 +145,31 @@ export async function finishUnfence(
   return false
 }
 
-/** @returns a function that unblocks the remaining nodes, and reports each obstacle once. */
-function createOpening(
-  { client, clock, onProgress, lastFence, clusterId, isClosingStorage, signal }: Parameters<typeof finishUnfence>[0],
-  left: ReadonlySet<NodeId>,
-): () => Promise<ReadonlyMap<string, StillClosed>> {
-  const lastReasons = new Map<string, string>()
-  const replies = new Map<string, string>()
-  const beganAtMs = clock.nowMs()
-  return async () => {
+/** Unblocks the remaining nodes at their storage, and reports each obstacle once. */
+class NodeUnblocker {
+  readonly #input: Parameters<typeof finishUnfence>[0]
+  readonly #left: ReadonlySet<NodeId>
+  readonly #lastReasons = new Map<string, string>()
+  readonly #replies = new Map<string, string>()
+  readonly #beganAtMs: number
+
+  constructor(input: Parameters<typeof finishUnfence>[0], left: ReadonlySet<NodeId>) {
+    this.#input = input
+    this.#left = left
+    this.#beganAtMs = input.clock.nowMs()
+  }
+
+  async unblock(): Promise<ReadonlyMap<string, StillClosed>> {
+    const { isClosingStorage, client, lastFence, clusterId, signal, clock, onProgress } = this.#input
     if (isClosingStorage !== true) return new Map()
-    const closed = await openStorage(client, left, { epoch: lastFence, clusterId }, { signal })
-    const isSlow = clock.nowMs() - beganAtMs >= SLOW_STORAGE_MS
+    const closed = await openStorage(client, this.#left, { epoch: lastFence, clusterId }, { signal })
+    const isSlow = clock.nowMs() - this.#beganAtMs >= SLOW_STORAGE_MS
     for (const [node, { reason, isStuck }] of closed) {
-      if (lastReasons.get(node) !== reason) onProgress?.({ kind: 'storage-closed', node, reason })
-      lastReasons.set(node, reason)
-      if (!(isStuck || isSlow) || replies.get(node) === reason) continue
+      if (this.#lastReasons.get(node) !== reason) onProgress?.({ kind: 'storage-closed', node, reason })
+      this.#lastReasons.set(node, reason)
+      if (!(isStuck || isSlow) || this.#replies.get(node) === reason) continue
       await writeReply(client, nodeId(node), `waits: ${reason}`, () => {}).catch(ignoring('not-found'))
-      replies.set(node, reason)
+      this.#replies.set(node, reason)
     }
     return closed
   }
@@ -309,7 +316,7 @@ export async function openStorage(
     const { name, uid, resourceVersion, wanted, isTerminating, result, message, ofNode } = fence
     const node = ofNode?.node ?? ''
     if (isTerminating || !nodes.has(node as NodeId) || !isOver(fence, lastFence)) continue
-    if (isOpenAgain(fence)) {
+    if (isUnblocked(fence)) {
       await client.delete(`${NETWORK_FENCES}/${name}`, { uid, ...call }).catch(ignoring('not-found'))
       continue
     }

@@ -3,7 +3,7 @@ import type { NodeId } from '../../consensus/protocol/ids.ts'
 import { fencedNodes, memberOf } from '../../consensus/protocol/membership.ts'
 import type { StorageEntry } from '../../consensus/wire/storage-report.ts'
 import { leaseView, paths } from '../../lib/kubernetes/resources.ts'
-import { createPoll, type Poll } from '../../lib/time/poll.ts'
+import { Poll } from '../../lib/time/poll.ts'
 import type { Env } from '../env.ts'
 import { fenceId } from '../failover/fence/names.ts'
 import { isAnyClosed } from '../failover/fence/network-fence.ts'
@@ -167,7 +167,7 @@ export class Renewals {
       this.#readings = [...this.#fresh(), { atMs, renewTimes: new Map(items) }]
     }
     // A failure only delays an un-fence by a few seconds.
-    this.#poll = createPoll(read, { nowMs, everyMs: LEASE_INTERVAL_MS, onError: () => {} })
+    this.#poll = new Poll(read, { nowMs, everyMs: LEASE_INTERVAL_MS, onError: () => {} })
   }
 
   /** @param nodes the fenced nodes whose agents are heard */

@@ -121,7 +121,7 @@ export async function openDurableStore<T>(options: DurableOptions<T>): Promise<D
       if (options.isReplaceable === true && error instanceof DurableError && UNREADABLE.has(error.code)) return { kind: 'damaged', error }
       throw error
     })
-    return openedStore({ directory, files, loaded, lock, asJson, disk })
+    return new FileStore({ directory, files, loaded, lock, asJson, disk })
   } catch (cause) {
     await lock.release()
     throw cause
@@ -137,14 +137,47 @@ interface Opened<T> {
   readonly disk: Disk
 }
 
-function openedStore<T>({ directory, files, loaded, lock, asJson, disk }: Opened<T>): DurableStore<T> {
-  let generation = loaded.kind === 'value' ? loaded.generation : 0
-  let isMarked = false
-  let isClosed = false
-  let last: Promise<void> = Promise.resolve()
-  let waiting: { value: T; readonly saved: Promise<void> } | undefined
+class FileStore<T> implements DurableStore<T> {
+  readonly loaded: Loaded<T>
+  readonly #options: Opened<T>
+  #generation: number
+  #isMarked = false
+  #isClosed = false
+  #last: Promise<void> = Promise.resolve()
+  #waiting: { value: T; readonly saved: Promise<void> } | undefined
 
-  async function keepPrevious(): Promise<void> {
+  constructor(options: Opened<T>) {
+    this.#options = options
+    this.loaded = options.loaded
+    this.#generation = this.loaded.kind === 'value' ? this.loaded.generation : 0
+  }
+
+  save(value: T): Promise<void> {
+    if (this.#isClosed)
+      return Promise.reject(new DurableError('io', this.#options.files.state, 'the store is closed', 'save before closing it'))
+    if (this.#waiting !== undefined) {
+      this.#waiting.value = value
+      return this.#waiting.saved
+    }
+    const saved = this.#last.then(() => {
+      const newest = this.#waiting?.value ?? value
+      this.#waiting = undefined
+      return this.#write(newest)
+    })
+    this.#waiting = { value, saved }
+    this.#last = saved.catch(() => undefined)
+    return saved
+  }
+
+  async close(): Promise<void> {
+    if (this.#isClosed) return
+    this.#isClosed = true
+    await this.#last
+    await this.#options.lock.release()
+  }
+
+  async #keepPrevious(): Promise<void> {
+    const { files } = this.#options
     await rm(files.previous, { force: true })
     try {
       await link(files.state, files.previous)
@@ -153,46 +186,22 @@ function openedStore<T>({ directory, files, loaded, lock, asJson, disk }: Opened
     }
   }
 
-  async function write(value: T): Promise<void> {
-    const bytes = encodeStateFile(generation + 1, asJson(value))
+  async #write(value: T): Promise<void> {
+    const { asJson, files, disk, directory } = this.#options
+    const bytes = encodeStateFile(this.#generation + 1, asJson(value))
     try {
       await writeSynced(files.aside, bytes, disk)
-      await keepPrevious()
+      await this.#keepPrevious()
       await disk.rename(files.aside, files.state)
-      generation += 1
-      if (!isMarked) {
+      this.#generation += 1
+      if (!this.#isMarked) {
         // Written after the first value, so that a crash in between does not look like lost state.
         await writeSynced(files.exists, Buffer.from('There was a state in this directory: where it is missing, it was lost.\n'), disk)
       }
       await syncPath(directory, disk)
-      isMarked = true
+      this.#isMarked = true
     } catch (cause) {
       throw refusedBySystem(files.state, 'saving the state', cause)
     }
-  }
-
-  return {
-    loaded,
-    save(value) {
-      if (isClosed) return Promise.reject(new DurableError('io', files.state, 'the store is closed', 'save before closing it'))
-      if (waiting !== undefined) {
-        waiting.value = value
-        return waiting.saved
-      }
-      const saved = last.then(() => {
-        const newest = waiting?.value ?? value
-        waiting = undefined
-        return write(newest)
-      })
-      waiting = { value, saved }
-      last = saved.catch(() => undefined)
-      return saved
-    },
-    async close() {
-      if (isClosed) return
-      isClosed = true
-      await last
-      await lock.release()
-    },
   }
 }

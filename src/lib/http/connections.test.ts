@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs'
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'
 import { afterEach, expect, test } from 'vitest'
-import { createConnections } from './connections.ts'
+import { Connections } from './connections.ts'
 import { request } from './request.ts'
 
 const running: Server[] = []
@@ -22,9 +22,9 @@ async function serve() {
   return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, made }
 }
 
-test('bursts of calls use the connections of the burst before: those that are closed soon are all kept until then', async () => {
+test('a burst of calls reuses all short-lived connections of the previous burst', async () => {
   const { url, made } = await serve()
-  const connections = createConnections({ server: url, tls: () => ({}), idleMs: 60_000 })
+  const connections = new Connections({ server: url, tls: () => ({}), idleMs: 60_000 })
   const call = async (): Promise<string> => {
     const answer = await request(connections, { url, method: 'DELETE', headers: {} }, new AbortController().signal)
     return answer.text()
@@ -46,7 +46,7 @@ const timerOf = ({ remotePort, localPort }: Socket): string | undefined =>
 
 test('a watch does not wait for a server that has lost its power', async () => {
   const { url, made } = await serve()
-  const connections = createConnections({ server: url, tls: () => ({}), isKept: false })
+  const connections = new Connections({ server: url, tls: () => ({}), keepAlive: false })
   const watching = new AbortController()
   await request(connections, { url: `${url}/watch`, method: 'GET', headers: {} }, watching.signal)
   expect(made.map(timerOf)).toEqual(['02'])
@@ -54,9 +54,9 @@ test('a watch does not wait for a server that has lost its power', async () => {
   connections.close()
 })
 
-test('after a silence another server is asked first: the best one may be dead, and each new connection would wait for it', async () => {
+test('after a timeout, the next connection tries another server first', async () => {
   const [best, other] = [await serve(), await serve()]
-  const connections = createConnections({ server: best.url, servers: () => [best.url, other.url], tls: () => ({}), isKept: false })
+  const connections = new Connections({ server: best.url, servers: () => [best.url, other.url], tls: () => ({}), keepAlive: false })
   const asked: number[][] = []
   const ask = async (): Promise<void> => {
     await request(connections, { url: best.url, method: 'GET', headers: {} }, new AbortController().signal)
@@ -74,7 +74,7 @@ test('after a silence another server is asked first: the best one may be dead, a
 
 test('a request with a body and an aborted signal rejects, and raises no uncaught error', async () => {
   const { url, made } = await serve()
-  const connections = createConnections({ server: url, tls: () => ({}) })
+  const connections = new Connections({ server: url, tls: () => ({}) })
   const sent = request(connections, { url, method: 'PUT', headers: {}, body: '{}' }, AbortSignal.abort())
   await expect(sent).rejects.toMatchObject({ name: 'AbortError', message: 'the request was aborted' })
   expect(made).toEqual([])
@@ -82,7 +82,7 @@ test('a request with a body and an aborted signal rejects, and raises no uncaugh
 
 test('an abort between the headers and the body fails the read', async () => {
   const { url } = await serve()
-  const connections = createConnections({ server: url, tls: () => ({}), isKept: false })
+  const connections = new Connections({ server: url, tls: () => ({}), keepAlive: false })
   const aborting = new AbortController()
   const answer = await request(connections, { url: `${url}/watch`, method: 'PUT', headers: {}, body: '{}' }, aborting.signal)
   aborting.abort()

@@ -1,8 +1,10 @@
 /** A connection pool for an address with several servers, some of which may be dead. Slow connection attempts race against new ones. Adapter. */
+import type { LookupAddress } from 'node:dns'
 import { Agent as PlainAgent } from 'node:http'
 import { Agent as SecureAgent } from 'node:https'
 import { connect as connectPlain, isIP, type LookupFunction, type Socket } from 'node:net'
 import { connect as connectSecure, type ConnectionOptions } from 'node:tls'
+import { callbackify } from 'node:util'
 
 export interface Tls {
   readonly ca?: Buffer
@@ -14,10 +16,10 @@ export interface Tls {
 }
 
 export interface LastAddress {
-  /** Answers with the addresses from DNS, followed by the last one that worked. It needs `autoSelectFamily`, which tries them in turn. */
-  readonly lookup: LookupFunction
+  /** The addresses from DNS, followed by the last one that worked. */
+  addresses(): Promise<LookupAddress[]>
   /** Called when a connection is ready, which for TLS includes the check of the certificate. */
-  readonly onConnected: (address: string) => void
+  onConnected(address: string): void
 }
 
 export interface ConnectionsOptions {
@@ -30,18 +32,9 @@ export interface ConnectionsOptions {
   /** Idle connections are closed after this time. By default, the server decides. */
   readonly idleMs?: number
   /** False: one connection for each request. */
-  readonly isKept?: boolean
+  readonly keepAlive?: boolean
   /** Resolves the name of `server`. By default, each new connection needs DNS. */
   readonly lastAddress?: LastAddress
-}
-
-export interface Connections {
-  readonly agent: PlainAgent
-  /** Closes idle connections if the list of servers has changed. */
-  readonly review: () => void
-  /** Closes idle connections after one of them did not answer. */
-  readonly forgetIdle: () => void
-  readonly close: () => void
 }
 
 const MAX_CONNECTIONS = 48
@@ -57,69 +50,86 @@ const ASK_SILENT_AFTER_MS = 10_000
 
 type Connected = (error: Error | undefined, socket?: Socket) => void
 
-export function createConnections({
-  server,
-  servers = () => [],
-  tls,
-  idleMs,
-  isKept = true,
-  lastAddress,
-}: ConnectionsOptions): Connections {
-  const isSecure = server.startsWith('https:')
-  let forgottenAtMs = -Infinity
-  const wasSilent = (): boolean => performance.now() - forgottenAtMs < FORGET_EVERY_MS
+export class Connections {
+  readonly agent: PlainAgent
+  readonly #options: ConnectionsOptions
+  readonly #isSecure: boolean
+  #forgottenAtMs = -Infinity
+  #isClosed = false
+  #wanted: string | undefined
+
+  constructor(options: ConnectionsOptions) {
+    this.#options = options
+    const { server, servers, idleMs, keepAlive = true } = options
+    this.#isSecure = server.startsWith('https:')
+    this.agent = new (this.#isSecure ? SecureAgent : PlainAgent)({
+      keepAlive,
+      maxSockets: keepAlive ? MAX_CONNECTIONS : Infinity,
+      // Keep all short-lived connections, or each burst of calls would repeat its handshakes.
+      maxFreeSockets: idleMs === undefined ? MAX_IDLE : MAX_CONNECTIONS,
+      scheduling: 'lifo',
+      ...(idleMs === undefined ? {} : { timeout: idleMs }),
+    })
+    this.#wanted = servers?.().join()
+    Object.assign(this.agent, { createConnection: (_options: unknown, connected: Connected) => this.#open(connected) })
+  }
+
+  /** Closes idle connections if the list of servers has changed. */
+  review(): void {
+    const now = this.#options.servers?.().join()
+    if (now === this.#wanted) return
+    this.#wanted = now
+    this.#closeIdle()
+  }
+
+  /** Closes idle connections after one of them did not answer. */
+  forgetIdle(): void {
+    if (this.#wasSilent()) return
+    this.#forgottenAtMs = performance.now()
+    this.#closeIdle()
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.agent.destroy()
+  }
+
+  #wasSilent(): boolean {
+    return performance.now() - this.#forgottenAtMs < FORGET_EVERY_MS
+  }
+
   /** Each attempt uses the next server. Right after a timeout, start with the second one, because the first probably failed. */
-  const begin = (tries: number): Socket => {
-    const all = servers()
-    const url = new URL(all[(tries + (wasSilent() ? 1 : 0)) % all.length] ?? server)
+  #begin(tries: number): Socket {
+    const { servers, server, lastAddress, tls } = this.#options
+    const all = servers?.() ?? []
+    const url = new URL(all[(tries + (this.#wasSilent() ? 1 : 0)) % all.length] ?? server)
     const host = url.hostname.replace(/^\[|\]$/g, '')
-    const port = Number(url.port === '' ? (isSecure ? 443 : 80) : url.port)
-    const target = { host, port, ...(lastAddress && { lookup: lastAddress.lookup, autoSelectFamily: true }) }
-    return isSecure ? connectSecure({ ...target, ...optionsOf(tls(), host) }) : connectPlain(target)
+    const port = Number(url.port === '' ? (this.#isSecure ? 443 : 80) : url.port)
+    const target = { host, port, ...(lastAddress && lookupIn(lastAddress)) }
+    return this.#isSecure ? connectSecure({ ...target, ...optionsOf(tls(), host) }) : connectPlain(target)
   }
-  const agent = new (isSecure ? SecureAgent : PlainAgent)({
-    keepAlive: isKept,
-    maxSockets: isKept ? MAX_CONNECTIONS : Infinity,
-    // Keep all short-lived connections, or each burst of calls would repeat its handshakes.
-    maxFreeSockets: idleMs === undefined ? MAX_IDLE : MAX_CONNECTIONS,
-    scheduling: 'lifo',
-    ...(idleMs === undefined ? {} : { timeout: idleMs }),
-  })
-  let isClosed = false
-  let wanted = servers().join()
-  const closeIdle = (): void => {
-    for (const idle of Object.values(agent.freeSockets)) for (const socket of idle ?? []) socket.destroy()
+
+  #closeIdle(): void {
+    for (const idle of Object.values(this.agent.freeSockets)) for (const socket of idle ?? []) socket.destroy()
   }
-  const createConnection = (_options: unknown, connected: Connected): undefined => {
-    connect(begin, isSecure ? 'secureConnect' : 'connect').then(
+
+  #open(connected: Connected): void {
+    connect((tries) => this.#begin(tries), this.#isSecure ? 'secureConnect' : 'connect').then(
       (socket) => {
-        if (socket.remoteAddress !== undefined) lastAddress?.onConnected(socket.remoteAddress)
-        if (isClosed) socket.destroy()
+        if (socket.remoteAddress !== undefined) this.#options.lastAddress?.onConnected(socket.remoteAddress)
+        if (this.#isClosed) socket.destroy()
         connected(undefined, socket)
       },
       (error: unknown) => connected(error instanceof Error ? error : new Error(String(error))),
     )
   }
-  Object.assign(agent, { createConnection })
-  return {
-    agent,
-    review: () => {
-      const now = servers().join()
-      if (now === wanted) return
-      wanted = now
-      closeIdle()
-    },
-    forgetIdle: () => {
-      if (wasSilent()) return
-      forgottenAtMs = performance.now()
-      closeIdle()
-    },
-    close: () => {
-      isClosed = true
-      agent.destroy()
-    },
-  }
 }
+
+/** `autoSelectFamily` tries the addresses in turn. */
+const lookupIn = (last: LastAddress): { readonly lookup: LookupFunction; readonly autoSelectFamily: true } => ({
+  lookup: (_host, _options, done) => callbackify(() => last.addresses())(done),
+  autoSelectFamily: true,
+})
 
 const optionsOf = ({ ca, cert, key, serverName, isUnverified }: Tls, host: string): ConnectionOptions => ({
   ...(ca === undefined ? {} : { ca }),

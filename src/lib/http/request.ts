@@ -14,8 +14,8 @@ export interface HttpRequest {
 export interface HttpAnswer {
   readonly status: number
   readonly header: (name: string) => string | undefined
-  /** Rejects with `LongAnswerError` above `mostBytes`, or if the body stalls. */
-  readonly text: (mostBytes?: number) => Promise<string>
+  /** Rejects with `LongAnswerError` above `maxBytes`, or if the body stalls. */
+  readonly text: (maxBytes?: number) => Promise<string>
   readonly chunks: AsyncIterable<Uint8Array>
 }
 
@@ -39,11 +39,11 @@ export async function request({ agent }: Connections, { url, ...init }: HttpRequ
     status: response.status,
     header: (name) => response.headers.get(name) ?? undefined,
     chunks: body,
-    text: async (mostBytes = Infinity) => readText(body, mostBytes),
+    text: async (maxBytes = Infinity) => readText(body, maxBytes),
   }
 }
 
-async function readText(body: Readable, mostBytes: number): Promise<string> {
+async function readText(body: Readable, maxBytes: number): Promise<string> {
   const idle = setTimeout(() => body.destroy(new Error(`nothing more of the answer within ${IDLE_MS} ms`)), IDLE_MS)
   const chunks: Uint8Array[] = []
   let length = 0
@@ -51,7 +51,7 @@ async function readText(body: Readable, mostBytes: number): Promise<string> {
     for await (const chunk of body as AsyncIterable<Uint8Array>) {
       idle.refresh()
       length += chunk.length
-      if (length > mostBytes) throw new LongAnswerError(`the answer is longer than ${mostBytes} bytes`)
+      if (length > maxBytes) throw new LongAnswerError(`the answer is longer than ${maxBytes} bytes`)
       chunks.push(chunk)
     }
   } finally {
@@ -105,44 +105,48 @@ export async function firstAnswer<T>({ ask, onSilence, signal }: Question<T>): P
 
 // A token from a file that is replaced while we run.
 
-export interface Token {
-  /** Returns the cached token. Only the first call waits for the disk, for at most `limitMs`. */
-  readonly current: (limitMs: number) => Promise<string>
-  /** Reads the file again after the token was refused. */
-  readonly again: (limitMs: number) => Promise<string>
-}
-
 const READ_EVERY_MS = 5_000
 
-export function tokenIn(file: string): Token {
-  let known: string | undefined
-  let readAtMs = -Infinity
-  let reading: Promise<string> | undefined
-  const read = (): Promise<string> => {
-    readAtMs = performance.now()
-    reading ??= readSmallFileAsync(file)
-      .then((text) => {
-        known = text.trim()
-        return known
-      })
-      .finally(() => (reading = undefined))
-    return reading
+export class TokenFile {
+  readonly #file: string
+  #known: string | undefined
+  #readAtMs = -Infinity
+  #reading: Promise<string> | undefined
+
+  constructor(file: string) {
+    this.#file = file
   }
-  const within = async (text: Promise<string>, limitMs: number): Promise<string> => {
+
+  /** Returns the cached token. Only the first call waits for the disk, for at most `timeoutMs`. */
+  async current(timeoutMs: number): Promise<string> {
+    const isOld = performance.now() - this.#readAtMs > READ_EVERY_MS
+    if (this.#known === undefined) return this.#withTimeout(this.#read(), timeoutMs)
+    // If the file is unreadable, keep the old token and let the server judge it.
+    if (isOld) this.#read().catch(() => undefined)
+    return this.#known
+  }
+
+  /** Reads the file again after the token was refused. */
+  async reload(timeoutMs: number): Promise<string> {
+    return this.#withTimeout(this.#read(), timeoutMs)
+  }
+
+  #read(): Promise<string> {
+    this.#readAtMs = performance.now()
+    this.#reading ??= readSmallFileAsync(this.#file)
+      .then((text) => {
+        this.#known = text.trim()
+        return this.#known
+      })
+      .finally(() => (this.#reading = undefined))
+    return this.#reading
+  }
+
+  async #withTimeout(text: Promise<string>, timeoutMs: number): Promise<string> {
     let timer: NodeJS.Timeout | undefined
     const late = new Promise<never>((_, reject) => {
-      timer = setTimeout(() => reject(new Error(`${file} was not read within ${limitMs} ms`)), limitMs)
+      timer = setTimeout(() => reject(new Error(`${this.#file} was not read within ${timeoutMs} ms`)), timeoutMs)
     })
     return Promise.race([text, late]).finally(() => clearTimeout(timer))
-  }
-  return {
-    current: async (limitMs) => {
-      const isOld = performance.now() - readAtMs > READ_EVERY_MS
-      if (known === undefined) return within(read(), limitMs)
-      // If the file is unreadable, keep the old token and let the server judge it.
-      if (isOld) read().catch(() => undefined)
-      return known
-    },
-    again: async (limitMs) => within(read(), limitMs),
   }
 }

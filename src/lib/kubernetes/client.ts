@@ -1,8 +1,8 @@
 /** HTTP calls to the API server: kept-alive TLS, a time-out on every call, typed errors. Decides nothing. */
-import { type Connections, createConnections } from '../http/connections.ts'
+import { Connections } from '../http/connections.ts'
 import { firstAnswer, type HttpAnswer, LongAnswerError, request } from '../http/request.ts'
 import { messageOf } from '../problem.ts'
-import { createTurns } from '../time/poll.ts'
+import { Semaphore } from '../time/poll.ts'
 import type { Credentials } from './credentials.ts'
 import { errorOfAnswer, isKubeError, KubeError } from './errors.ts'
 import { at } from './reading.ts'
@@ -111,14 +111,14 @@ function withDeadline(call: Call, limitMs: number): Call {
 export function createKubeClient(options: KubeClientOptions): KubeClient {
   const credentials = { ...options.credentials, servers: options.servers }
   const ways: Ways = {
-    reads: createConnections(credentials),
+    reads: new Connections(credentials),
     // A write is sent only once, so it must not use an old connection whose server may have died.
-    writes: createConnections({ ...credentials, idleMs: WRITES_IDLE_MS }),
+    writes: new Connections({ ...credentials, idleMs: WRITES_IDLE_MS }),
   }
   // Watches have their own pool, so that they cannot exhaust the connections for calls.
-  const watches = createConnections({ ...credentials, isKept: false })
+  const watches = new Connections({ ...credentials, keepAlive: false })
 
-  const inTurn = createTurns(MAX_CONCURRENT_PAGES)
+  const semaphore = new Semaphore(MAX_CONCURRENT_PAGES)
 
   const callText = (call: Call, callOptions: CallOptions | undefined): Promise<string> => textOf(options, ways, call, callOptions)
   const callJson = async (call: Call, callOptions: CallOptions | undefined): Promise<unknown> => {
@@ -132,7 +132,7 @@ export function createKubeClient(options: KubeClientOptions): KubeClient {
     server: credentials.server,
     get: (path, callOptions) => callJson({ method: 'GET', path }, callOptions),
     list: (path, listOptions) =>
-      listPages((page) => inTurn(async () => callJson({ method: 'GET', path: page }, listOptions)), path, listOptions),
+      listPages((page) => semaphore.run(async () => callJson({ method: 'GET', path: page }, listOptions)), path, listOptions),
     create: (path, body, callOptions) => callJson({ method: 'POST', path, body }, callOptions),
     patchMerge: patch('application/merge-patch+json'),
     patchJson: patch('application/json-patch+json'),
@@ -210,14 +210,14 @@ async function textOf(options: KubeClientOptions, ways: Ways, call: Call, callOp
   const limitMs = callOptions?.timeoutMs ?? options.timeoutMs ?? DEFAULT_TIMEOUT_MS
   const { signal, isOver, end } = limited(limitMs, callOptions?.signal)
   const sending = { call: withDeadline(call, limitMs), may: callOptions?.may }
-  const ask = async (through: Connections, within: AbortSignal, begun?: () => void) => {
-    const answer = await send(options, { ...sending, through, signal: within })
+  const ask = async (through: Connections, deadline: AbortSignal, begun?: () => void) => {
+    const answer = await send(options, { ...sending, through, signal: deadline })
     begun?.()
     return { answer, text: await answer.text(MAX_ANSWER_LENGTH) }
   }
   try {
     const { answer, text } = await (call.method === 'GET'
-      ? firstAnswer({ ask: (within, begun) => ask(ways.reads, within, begun), onSilence: ways.reads.forgetIdle, signal })
+      ? firstAnswer({ ask: (deadline, begun) => ask(ways.reads, deadline, begun), onSilence: () => ways.reads.forgetIdle(), signal })
       : ask(ways.writes, signal))
     if (answer.status >= 400) throw errorOfAnswer(call, answer.status, text, answer.header('retry-after'))
     finished('ok')

@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process'
 import { connect, type Socket } from 'node:net'
 import { setTimeout } from 'node:timers/promises'
 import { afterEach, expect, test } from 'vitest'
-import { type ObserveServer, startObserveServer } from './server.ts'
+import { ObserveServer } from './server.ts'
 
 let server: ObserveServer | undefined
 afterEach(async () => server?.stop())
@@ -32,8 +32,8 @@ const asked = (port: number, paths: readonly string[], afterMs = 0): unknown =>
     ),
   )
 
-test('the pages are there while the agent’s thread stands still', async () => {
-  server = await startObserveServer(options)
+test('the pages are served while the main thread is stalled', async () => {
+  server = await ObserveServer.start(options)
   expect(asked(server.port, ['/metrics', '/readyz', '/healthz'])).toEqual([
     [200, 'epoch 7\n'],
     [503, 'no permit\n'],
@@ -41,14 +41,14 @@ test('the pages are there while the agent’s thread stands still', async () => 
   ])
 })
 
-test('an agent that stands still for too long is unhealthy', async () => {
-  server = await startObserveServer({ ...options, stuckMs: 300 })
+test('an agent that is stalled for too long is unhealthy', async () => {
+  server = await ObserveServer.start({ ...options, stuckMs: 300 })
   expect(asked(server.port, ['/healthz'], 500)).toEqual([[503, expect.stringMatching(/^the agent has stood still for \d+ ms\n$/)]])
 })
 
-test('whoever reads slowly costs no memory, and keeps no probe out', async () => {
+test('slow clients use no extra memory, and do not block probes', async () => {
   const ended: unknown[] = []
-  server = await startObserveServer({ ...options, metrics: async () => 'x'.repeat(4_000_000), onEnd: (error) => ended.push(error) })
+  server = await ObserveServer.start({ ...options, metrics: async () => 'x'.repeat(4_000_000), onEnd: (error) => ended.push(error) })
   const { port } = server
   const sockets = Array.from({ length: 64 }, () =>
     connect(port, '127.0.0.1', function get(this: Socket) {
@@ -63,16 +63,16 @@ test('whoever reads slowly costs no memory, and keeps no probe out', async () =>
   expect(ended).toEqual([])
 })
 
-test('a port that is taken is an error of the start', async () => {
-  server = await startObserveServer(options)
-  await expect(startObserveServer({ ...options, port: server.port })).rejects.toMatchObject({ code: 'EADDRINUSE' })
+test('the start fails if the port is in use', async () => {
+  server = await ObserveServer.start(options)
+  await expect(ObserveServer.start({ ...options, port: server.port })).rejects.toMatchObject({ code: 'EADDRINUSE' })
 })
 
-test('numbers are looked up for who asks for them, and not for each who does', async () => {
+test('metrics are collected on demand, and requests share a collection', async () => {
   let epoch = 0
   const metrics = async (): Promise<string> => `epoch ${(epoch += 1)}\n`
   const epochsOf = async (numbersEveryMs: number): Promise<readonly string[]> => {
-    server = await startObserveServer({ ...options, metrics, numbersEveryMs })
+    server = await ObserveServer.start({ ...options, metrics, numbersEveryMs })
     const { port } = server
     const ask = async (): Promise<string> => (await fetch(`http://127.0.0.1:${port}/metrics`)).text()
     const answers = [await ask(), await ask(), ...(await Promise.all([ask(), ask()]))]
@@ -83,11 +83,11 @@ test('numbers are looked up for who asks for them, and not for each who does', a
   expect((await epochsOf(0)).slice(0, 2)).toEqual(['epoch 3\n', 'epoch 4\n'])
 })
 
-test('numbers that cannot be looked up are an error for who asks, and none of the agent', async () => {
+test('a failed collection fails the request, but not the agent', async () => {
   const failing = (): never => {
     throw new Error('the sockets are closed')
   }
-  server = await startObserveServer({ ...options, metrics: failing, numbersEveryMs: 0 })
+  server = await ObserveServer.start({ ...options, metrics: failing, numbersEveryMs: 0 })
   const answer = await fetch(`http://127.0.0.1:${server.port}/metrics`)
   expect([answer.status, await answer.text()]).toEqual([500, 'the sockets are closed\n'])
 })

@@ -20,11 +20,6 @@ export interface ObserveOptions {
   readonly numbersEveryMs?: number
 }
 
-export interface ObserveServer {
-  readonly port: number
-  stop(): Promise<void>
-}
-
 const GIVE_EVERY_MS = 1_000
 const STUCK_MS = 10_000
 /** A collection takes two or three milliseconds. */
@@ -36,59 +31,70 @@ const LIMITS = { maxYoungGenerationSizeMb: 1, maxOldGenerationSizeMb: 16 }
 /** The bundle has the thread's program beside it (deploy/build.ts). */
 const program = new URL(import.meta.url.endsWith('.ts') ? './http-worker.ts' : './http-worker.mjs', import.meta.url)
 
-/** Rejects if the port is unavailable. */
-export async function startObserveServer(options: ObserveOptions): Promise<ObserveServer> {
-  const { host, onEnd, stuckMs = STUCK_MS, numbersEveryMs = NUMBERS_EVERY_MS } = options
-  let { port } = options
-  let pages = { ...statesOf(options), '/status': NO_STATUS, '/metrics': await numbersOf(options) }
-  let isStopped = false
-  let worker: Worker | undefined
+export class ObserveServer {
+  port: number
+  readonly #options: ObserveOptions
+  #pages: Pages
+  #worker: Worker | undefined
+  #timer: NodeJS.Timeout | undefined
+  #isStopped = false
 
-  const give = (changed: Partial<Pages>): void => {
-    pages = { ...pages, ...changed }
-    worker?.postMessage(changed, [])
+  private constructor(options: ObserveOptions, pages: Pages) {
+    this.port = options.port
+    this.#options = options
+    this.#pages = pages
   }
-  const giveNumbers = async (): Promise<void> => give({ '/metrics': await numbersOf(options) })
 
-  const begin = (): Promise<number> =>
-    new Promise((resolve, reject) => {
-      worker = new Worker(program, {
-        workerData: { host, port, pages, stuckMs, numbersEveryMs } satisfies HttpTask,
+  /** Rejects if the port is unavailable. */
+  static async start(options: ObserveOptions): Promise<ObserveServer> {
+    const server = new ObserveServer(options, { ...statesOf(options), '/status': NO_STATUS, '/metrics': await numbersOf(options) })
+    try {
+      server.port = await server.#startWorker()
+    } catch (error) {
+      server.#isStopped = true
+      throw error
+    }
+    server.#timer = setInterval(() => server.#give(statesOf(options)), GIVE_EVERY_MS)
+    return server
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopped = true
+    clearInterval(this.#timer)
+    await this.#worker?.terminate()
+  }
+
+  #give(changed: Partial<Pages>): void {
+    this.#pages = { ...this.#pages, ...changed }
+    this.#worker?.postMessage(changed, [])
+  }
+
+  #startWorker(): Promise<number> {
+    const { host, onEnd, stuckMs = STUCK_MS, numbersEveryMs = NUMBERS_EVERY_MS } = this.#options
+    return new Promise((resolve, reject) => {
+      const worker = new Worker(program, {
+        workerData: { host, port: this.port, pages: this.#pages, stuckMs, numbersEveryMs } satisfies HttpTask,
         execArgv: [],
         resourceLimits: LIMITS,
       })
+      this.#worker = worker
       let cause: unknown = 'no error'
       worker.on('message', (message: HttpReport) => {
-        if (message.kind === 'wants-numbers') return void giveNumbers()
-        if (message.kind === 'wants-status') return give({ '/status': statusPage(options) })
+        if (message.kind === 'wants-numbers') return void numbersOf(this.#options).then((page) => this.#give({ '/metrics': page }))
+        if (message.kind === 'wants-status') return this.#give({ '/status': statusPage(this.#options) })
         if (message.kind === 'listens') return resolve(message.port)
         cause = Object.assign(new Error(message.text), { code: message.code })
         reject(cause)
-        void worker?.terminate()
+        void worker.terminate()
       })
       worker.on('error', (error) => (cause = error))
       worker.on('exit', () => {
         reject(cause)
-        if (isStopped) return
+        if (this.#isStopped) return
         onEnd(cause)
-        setTimeout(() => isStopped || void begin().catch(() => undefined), BEGIN_RETRY_MS).unref()
+        setTimeout(() => this.#isStopped || void this.#startWorker().catch(() => undefined), BEGIN_RETRY_MS).unref()
       })
     })
-
-  try {
-    port = await begin()
-  } catch (error) {
-    isStopped = true
-    throw error
-  }
-  const timer = setInterval(() => give(statesOf(options)), GIVE_EVERY_MS)
-  return {
-    port,
-    stop: async () => {
-      isStopped = true
-      clearInterval(timer)
-      await worker?.terminate()
-    },
   }
 }
 

@@ -1,6 +1,6 @@
 import { setImmediate as settled } from 'node:timers/promises'
 import { expect, test } from 'vitest'
-import { cachedFor, createPoll } from './poll.ts'
+import { cachedFor, Poll } from './poll.ts'
 
 function scene(afterErrorMs?: number) {
   let nowMs = 0
@@ -11,7 +11,7 @@ function scene(afterErrorMs?: number) {
     current = Promise.withResolvers()
     return current.promise
   }
-  const poll = createPoll(task, { nowMs: () => nowMs, everyMs: 100, onError: () => afterErrorMs })
+  const poll = new Poll(task, { nowMs: () => nowMs, everyMs: 100, onError: () => afterErrorMs })
   const offerAt = (...times: number[]) => {
     for (nowMs of times) poll.runIfDue()
   }

@@ -8,38 +8,39 @@ export interface PollOptions {
   readonly onError: (error: unknown) => number | void
 }
 
-export interface Poll<Arguments extends readonly unknown[] = []> {
-  /** Starts the task, unless it is running or its pause has not ended. */
-  readonly runIfDue: (...values: Arguments) => void
-  /** Ends the pause. During a run, it skips the pause that follows. */
-  readonly makeDue: () => void
-}
+export class Poll<Arguments extends readonly unknown[] = []> {
+  readonly #task: (...values: Arguments) => Promise<unknown>
+  readonly #options: PollOptions
+  #isRunning = false
+  #dueAtMs = -Infinity
 
-export function createPoll<Arguments extends readonly unknown[]>(
-  task: (...values: Arguments) => Promise<unknown>,
-  { nowMs, everyMs, onError }: PollOptions,
-): Poll<Arguments> {
-  let isRunning = false
-  let dueAtMs = -Infinity
-  const run = async (values: Arguments): Promise<void> => {
+  constructor(task: (...values: Arguments) => Promise<unknown>, options: PollOptions) {
+    this.#task = task
+    this.#options = options
+  }
+
+  /** Starts the task, unless it is running or its pause has not ended. */
+  runIfDue(...values: Arguments): void {
+    if (!this.#isRunning && this.#options.nowMs() >= this.#dueAtMs) void this.#run(values)
+  }
+
+  /** Ends the pause. During a run, it skips the pause that follows. */
+  makeDue(): void {
+    this.#dueAtMs = -Infinity
+  }
+
+  async #run(values: Arguments): Promise<void> {
+    const { everyMs, onError, nowMs } = this.#options
     let pauseMs = everyMs
-    isRunning = true
-    dueAtMs = Infinity
+    this.#isRunning = true
+    this.#dueAtMs = Infinity
     try {
-      await task(...values)
+      await this.#task(...values)
     } catch (error) {
       pauseMs = onError(error) ?? everyMs
     }
-    isRunning = false
-    dueAtMs = Math.min(dueAtMs, nowMs() + pauseMs)
-  }
-  return {
-    runIfDue: (...values) => {
-      if (!isRunning && nowMs() >= dueAtMs) void run(values)
-    },
-    makeDue: () => {
-      dueAtMs = -Infinity
-    },
+    this.#isRunning = false
+    this.#dueAtMs = Math.min(this.#dueAtMs, nowMs() + pauseMs)
   }
 }
 
@@ -52,20 +53,25 @@ export function cachedFor<Value>(freshMs: number, nowMs: () => number, read: () 
   }
 }
 
-// Limits the number of concurrent tasks. The others wait in order.
+/** Limits the number of concurrent tasks. The others wait in order. */
+export class Semaphore {
+  readonly #max: number
+  readonly #waiting: (() => void)[] = []
+  #running = 0
 
-export function createTurns(most: number): <T>(work: () => Promise<T>) => Promise<T> {
-  const waiting: (() => void)[] = []
-  let underWay = 0
-  return async (work) => {
-    if (underWay < most) underWay += 1
-    else await new Promise<void>((resolve) => waiting.push(resolve))
+  constructor(max: number) {
+    this.#max = max
+  }
+
+  async run<T>(work: () => Promise<T>): Promise<T> {
+    if (this.#running < this.#max) this.#running += 1
+    else await new Promise<void>((resolve) => this.#waiting.push(resolve))
     try {
       return await work()
     } finally {
-      const next = waiting.shift()
+      const next = this.#waiting.shift()
       if (next) next()
-      else underWay -= 1
+      else this.#running -= 1
     }
   }
 }

@@ -5,7 +5,7 @@
 import { nodeProof } from '../../consensus/protocol/proof.ts'
 import { firstNames } from '../../consensus/protocol/reasons.ts'
 import { hasPermit } from '../../consensus/protocol/running.ts'
-import { fenceWithinMs } from '../../consensus/protocol/timings.ts'
+import { maxFenceMs } from '../../consensus/protocol/timings.ts'
 import type { Stall } from '../../domain/failover/fence/fence.ts'
 import { fullName } from '../../domain/failover/fence/names.ts'
 import type { Incident } from '../../domain/failover/outcome/losses.ts'
@@ -101,7 +101,7 @@ function underWay(known: AgentFacts, site: Site, isFenceWaiting: boolean): reado
     const silent = nodes.filter((one) => one.state === 'silent')
     const leftMs =
       of === 'silent'
-        ? fenceWithinMs(timings) - 1_000 * silentSeconds
+        ? maxFenceMs(timings) - 1_000 * silentSeconds
         : timings.detectNodeMs + timings.attemptMs - 1_000 * Math.min(...silent.map((one) => one.silentSeconds ?? 0))
     const subject = of === 'silent' ? room : firstNames(silent.map(({ node }) => node))
     if (silent.length === 0) return []

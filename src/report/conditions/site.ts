@@ -4,7 +4,7 @@ import type { NodeId } from '../../consensus/protocol/ids.ts'
 import { type Member, memberOf } from '../../consensus/protocol/membership.ts'
 import { hasPermit, isAcked } from '../../consensus/protocol/running.ts'
 import { isInQuarantine } from '../../consensus/protocol/state.ts'
-import { fenceWithinMs } from '../../consensus/protocol/timings.ts'
+import { maxFenceMs } from '../../consensus/protocol/timings.ts'
 import type { Stall } from '../../domain/failover/fence/fence.ts'
 import { fullName } from '../../domain/failover/fence/names.ts'
 import type { VmForecast } from '../../domain/failover/outcome/protection.ts'
@@ -75,7 +75,7 @@ function siteNode({ state, nowMs }: SiteFacts, { node, room, standing, isInMaint
   if (node === state.self.node) return { node, room, state: hasPermit(state, nowMs) || state.brakes.isDryRun ? running : 'paused' }
   const contact = contactOf(state, node)
   const silentMs = nowMs - lastLifeMs(contact)
-  if (silentMs > fenceWithinMs(state.timings) * SILENT_SHARE) {
+  if (silentMs > maxFenceMs(state.timings) * SILENT_SHARE) {
     const sinceMs = Math.max(lastLifeMs(contact), silentMs === Infinity ? state.process.awakeSinceMs : -Infinity)
     return { node, room, state: 'silent', silentSeconds: Math.round((nowMs - sinceMs) / 1_000) }
   }

@@ -152,11 +152,11 @@ async function measure({ count, seconds, directory, program, allocator, cgroup, 
     }
     const before = await look()
     const requests = countRequests(server.url)
-    peers?.longestSilenceMs()
+    peers?.maxSilenceMs()
     await sleep(seconds * 1_000)
     const after = await look()
     requests.stop()
-    const silenceMs = peers?.longestSilenceMs() ?? 0
+    const silenceMs = peers?.maxSilenceMs() ?? 0
     if (!(await ask('/readyz')).ok) throw new Error('the agent has lost its permit')
     const passed = (after.atMs - before.atMs) / 1_000
     const [sent = 0, received = 0] = after.packets.map((packets, way) => (packets - (before.packets[way] ?? 0)) / passed)

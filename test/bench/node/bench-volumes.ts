@@ -98,10 +98,10 @@ async function measure(directory: string, count: number, seconds: number, { comm
   try {
     await sleep(SETTLED_MS)
     const before = look()
-    peers.longestSilenceMs()
+    peers.maxSilenceMs()
     await sleep(seconds * 1_000)
     const idle = look()
-    const [workingSetMb, silenceMs] = [cgroup?.workingSetMb(), peers.longestSilenceMs()]
+    const [workingSetMb, silenceMs] = [cgroup?.workingSetMb(), peers.maxSilenceMs()]
     const passed = (idle.atMs - before.atMs) / 1_000
     peers.beginVoting()
     await sleep(3_000)

@@ -3,7 +3,7 @@
  * room is to be lost.
  */
 import { readKey } from '../../../src/consensus/wire/keys.ts'
-import { type AgentMessage, createTransport, type Received, type Transport } from '../../../src/consensus/wire/transport.ts'
+import { type AgentMessage, type Received, Transport } from '../../../src/consensus/wire/transport.ts'
 import { digestOf, genesis, type GenesisNode, type Membership } from '../../../src/consensus/protocol/membership.ts'
 import { bootId, clusterId, incarnation, type NodeId, nodeId, room } from '../../../src/consensus/protocol/ids.ts'
 import type { Message } from '../../../src/consensus/protocol/messages.ts'
@@ -16,7 +16,7 @@ export interface SimulatedPeers {
   /** All of them and the agent. */
   readonly membership: Membership
   /** Between two heartbeats of the agent, since this was asked last. */
-  longestSilenceMs(): number
+  maxSilenceMs(): number
   /** From now on those in the agent's room run the protocol itself, and so can vote. */
   beginVoting(): void
   /** The other room has lost its power. */
@@ -51,7 +51,7 @@ export async function simulatePeers(
     names.map(async (name, index): Promise<Peer> => {
       const own = { node: nodeId(name), incarnation: incarnation(`disk-of-${name}`) }
       const paths = [{ name: 'node', listenHost: HOST, listenPort: 0 }]
-      const transport = await createTransport({ ...own, paths, keys, clock: () => performance.now() })
+      const transport = await Transport.open({ ...own, paths, keys, clock: () => performance.now() })
       transport.setPeers([{ node: agent.node, addresses: agent.addresses }])
       return { ...own, room: room(roomOf(index + 1)), addresses: transport.addresses(), transport }
     }),
@@ -74,10 +74,10 @@ export async function simulatePeers(
     isInformed: true,
   }))
   let heardAtMs: number | undefined
-  let longestSilenceMs = 0
+  let maxSilenceMs = 0
   const noteHeartbeat = (): void => {
     const nowMs = performance.now()
-    longestSilenceMs = Math.max(longestSilenceMs, nowMs - (heardAtMs ?? nowMs))
+    maxSilenceMs = Math.max(maxSilenceMs, nowMs - (heardAtMs ?? nowMs))
     heardAtMs = nowMs
   }
   let survivors: Survivors | undefined
@@ -106,9 +106,9 @@ export async function simulatePeers(
   }, defaultTimings.heartbeatMs)
   return {
     membership,
-    longestSilenceMs: () => {
-      const longestMs = longestSilenceMs
-      longestSilenceMs = 0
+    maxSilenceMs: () => {
+      const longestMs = maxSilenceMs
+      maxSilenceMs = 0
       return longestMs
     },
     beginVoting: () => {

@@ -210,7 +210,7 @@ async function watch(
       if (event.type === 'pettedLate' && trouble !== true) petWaits.set(name, Math.max(petWaits.get(name) ?? 0, event.afterMs))
     })
   const attacker = new Worker(new URL('./attacker.ts', import.meta.url), {
-    workerData: { victims, packetsASecond: packets, mostPacketsASecond: mostPackets } satisfies Attack,
+    workerData: { victims, packetsASecond: packets, maxPacketsASecond: mostPackets } satisfies Attack,
   })
   let sent = 0
   attacker.on('message', (count: number) => (sent = count))

@@ -2,7 +2,7 @@
  * One example of all that agents say, agree on and store, with each field that there is: a field that is new does not compile here before it is entered.
  * What is encoded of it by the shipped code is compared with what each format had (fields.test.ts).
  */
-import { keptStateAsJson } from '../../../src/app/agent/state/store.ts'
+import { storedStateAsJson } from '../../../src/app/agent/state/store.ts'
 import { type Basis, type KeptReplicas, replicasAsJson } from '../../../src/domain/drbd/replicas/stored-replicas.ts'
 import type { WireKind, WireMessage } from '../../../src/consensus/wire/message-codec.ts'
 import { bootId, clusterId, epoch, incarnation, nodeId, room } from '../../../src/consensus/protocol/ids.ts'
@@ -232,7 +232,7 @@ const register: Full<Register> = { incarnation: 'w0', version: 4, membership, ac
 
 /** What lies on disks, as JSON. */
 export const files: Readonly<Record<string, unknown>> = {
-  'protocol.state': keptStateAsJson({ incarnation: life, durable }),
+  'protocol.state': storedStateAsJson({ incarnation: life, durable }),
   'replicas.state': replicasAsJson(replicas, { id: bootId('boot-1'), zeroMs: 0 }),
   'register.state': register,
 }

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { parse, stringify } from 'yaml'
-import { keptStateAsJson, openState } from '../../../src/app/agent/state/store.ts'
+import { storedStateAsJson, openState } from '../../../src/app/agent/state/store.ts'
 import { parseConfiguration, parseWitnessConfiguration } from '../../../src/domain/config/load.ts'
 import { configurationSchema } from '../../../src/domain/config/schema.ts'
 import { leavesOf } from '../../../src/domain/config/shape.ts'
@@ -14,7 +14,7 @@ import { createMetrics } from '../../../src/lib/observe/metrics.ts'
 import { bootId } from '../../../src/consensus/protocol/ids.ts'
 import { parseScenario } from '../../../src/testbed/scenario/file.ts'
 import { replicasAsJson } from '../../../src/domain/drbd/replicas/stored-replicas.ts'
-import { openRegisterStore } from '../../../src/consensus/witness/register-store.ts'
+import { RegisterStore } from '../../../src/consensus/witness/register-store.ts'
 import { FIRST_RELEASE, releasedLines, releasedPath, releasedText, releases, shippedConfiguration, versionOf } from './releases.ts'
 
 function temporaryFolder(): string {
@@ -57,14 +57,14 @@ describe.each(releases)('release %s', (release) => {
     const { own, durable, kept, forgotten, store, replicaStore } = await openState(folder, boot)
     await Promise.all([store.close(), replicaStore.close()])
     expect(forgotten).toBeUndefined()
-    expect(asJson(keptStateAsJson({ incarnation: own, durable }))).toMatchObject(protocol)
+    expect(asJson(storedStateAsJson({ incarnation: own, durable }))).toMatchObject(protocol)
     expect(asJson(replicasAsJson(kept, boot))).toMatchObject(replicas)
   })
 
   test('the register of the witness opens without loss', async () => {
     const folder = copyOf('witness')
     const stored = storedIn(join(folder, 'register.state'))
-    const register = await openRegisterStore(folder, () => 0)
+    const register = await RegisterStore.open(folder, () => 0)
     await register.close()
     expect(asJson(register.current())).toMatchObject(stored)
   })

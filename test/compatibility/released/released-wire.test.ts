@@ -3,7 +3,7 @@ import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { encodeMessage, type WireMessage } from '../../../src/consensus/wire/message-codec.ts'
-import { createTransport } from '../../../src/consensus/wire/transport.ts'
+import { Transport } from '../../../src/consensus/wire/transport.ts'
 import { encodePacket, keyOf, NO_NONCE, type Nonce } from '../../../src/consensus/wire/packet.ts'
 import { bootId, epoch, incarnation, nodeId } from '../../../src/consensus/protocol/ids.ts'
 import { setup } from '../../support/known.ts'
@@ -33,7 +33,7 @@ async function connected() {
   await once(socket, 'listening')
   const keys = { current: () => key, accepted: () => [key] }
   const paths = [{ name: 'node', listenHost: '127.0.0.1', listenPort: 0 }]
-  const transport = await createTransport({ node: self, incarnation: incarnation('new'), paths, keys, clock: () => performance.now() })
+  const transport = await Transport.open({ node: self, incarnation: incarnation('new'), paths, keys, clock: () => performance.now() })
   onTestFinished(async () => {
     socket.close()
     await transport.stop()

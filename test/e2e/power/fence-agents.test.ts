@@ -8,7 +8,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { parse, stringify } from 'yaml'
 import type { FeedConfiguration } from '../../../src/domain/config/power-schema.ts'
 import { createLog } from '../../../src/lib/observe/log.ts'
-import { createFeed, fenceAgentPlugin, mappingDigest } from '../../../src/domain/power/fence-agent.ts'
+import { AgentFeed, fenceAgentPlugin, mappingDigest } from '../../../src/domain/power/fence-agent.ts'
 import { nowMs } from '../../../src/lib/time/clock.ts'
 import { hasPowerProof } from '../../integration/agent/nodes-with-bmc.ts'
 import { started } from '../../integration/agent/started-agents.ts'
@@ -32,7 +32,7 @@ test('a node on two outlets is off only when both are, and a silent PDU proves n
   expect(await both.verify()).toBe('on')
   expect((await both.read()).power).toBe('on')
   await expect(switchOf(directory, [outlet(1)], mappingDigest('b1', [outlet(2)])).read()).rejects.toThrow('roomfence power-test')
-  await createFeed(outlet(1), directory).switchTo('off', 20_000)
+  await new AgentFeed(outlet(1), directory).switchTo('off', 20_000)
   expect(await both.verify()).toBe('off')
   const half = await both.read()
   expect(half.power).toBe('unknown')
@@ -58,7 +58,7 @@ test.each([
   ['fence_apc_snmp', { plug: '3\naction=reboot' }, 'line break'],
   ['fence_absent', {}, 'install fence-agents'],
 ])('%s with %j is refused', async (name, options, reason) => {
-  await expect(createFeed({ agent: name, options }, '').status()).rejects.toThrow(reason)
+  await expect(new AgentFeed({ agent: name, options }, '').status()).rejects.toThrow(reason)
 })
 
 test('exit code 2 alone does not mean OFF, errors hide the password, and a timed-out command is killed with its children', async () => {
@@ -73,7 +73,7 @@ case $input in
 esac
 `
   writeFileSync(program, script, { mode: 0o700 })
-  const feed = createFeed({ agent: program, options: {}, secret: 'bmc' }, directory)
+  const feed = new AgentFeed({ agent: program, options: {}, secret: 'bmc' }, directory)
   await expect(feed.status()).rejects.toThrow('code 2: 0 arguments, password=***')
   await expect(feed.switchTo('off', 200)).rejects.toThrow('took longer')
   await setTimeout(1_500)

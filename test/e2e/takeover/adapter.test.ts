@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Client } from 'pg'
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { createPostgres as createAdapter } from '../../../src/domain/datastore/postgres.ts'
+import { Postgres as Adapter } from '../../../src/domain/datastore/postgres.ts'
 import type { Instance, InstanceReading } from '../../../src/domain/datastore/instance.ts'
 import { freePort } from '../cluster/ports.ts'
 import { keepProcesses, type ProcessKeeper } from '../cluster/processes.ts'
@@ -18,7 +18,7 @@ const yes = (): boolean => true
 const adapterOf = ({ name, otherName, agentConnection }: Postgres): Instance => {
   const connectionFile = join(keeper.directory, `${name}.connection`)
   writeFileSync(connectionFile, `${agentConnection}\n`, { mode: 0o600 })
-  return createAdapter({ connectionFile, otherName, timeoutMs: 5_000, hostReportFile: '' })
+  return new Adapter({ connectionFile, otherName, timeoutMs: 5_000, hostReportFile: '' })
 }
 const reads = async (instance: Instance | undefined, wanted: Partial<InstanceReading>): Promise<InstanceReading> =>
   until(`it reads ${JSON.stringify(wanted)}`, 30_000, async () => {

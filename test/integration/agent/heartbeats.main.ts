@@ -2,7 +2,7 @@
 import { createSocket } from 'node:dgram'
 import { keyOf } from '../../../src/consensus/wire/packet.ts'
 import { pagesOf } from '../../../src/consensus/wire/storage-report.ts'
-import { createTransport, type Transport } from '../../../src/consensus/wire/transport.ts'
+import { Transport } from '../../../src/consensus/wire/transport.ts'
 import { clusterId, epoch, incarnation, nodeId, room } from '../../../src/consensus/protocol/ids.ts'
 import { genesis } from '../../../src/consensus/protocol/membership.ts'
 import { storageEntry } from '../../support/storage-entry.ts'
@@ -18,7 +18,7 @@ const others = { sender: 'receiver', receiver: 'sender' } as const
 async function opened(): Promise<Transport> {
   for (;;) {
     try {
-      return await createTransport({
+      return await Transport.open({
         node: nodeId(role),
         incarnation: incarnation(`${role}-life`),
         paths: [{ name: 'node', listenHost: own, listenPort: PORT }],

@@ -146,7 +146,7 @@ test('init creates nothing if a firewall drops heartbeats, and names the affecte
       status: 200,
       text: 'this agent waits for genesis: run roomfence init once every agent runs\n',
     })
-  const refusal = await initialise({ ...initOptions(bed), hearWithinMs: 8_000 }).catch((error: unknown) => error)
+  const refusal = await initialise({ ...initOptions(bed), hearTimeoutMs: 8_000 }).catch((error: unknown) => error)
   expect(String(refusal)).toContain('\n  agent on  does not hear\n  b1        a1\nopen UDP ')
   expect(await readGenesis(bed.client, 'roomfence')).toBeUndefined()
   await sleep(RESTART_GRACE_MS)

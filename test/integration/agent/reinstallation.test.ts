@@ -9,7 +9,7 @@ import { initialise } from '../../../src/app/agent/genesis/init.ts'
 import { readAgent, readStatus, requestAndWait } from '../../../src/app/agent/requests/client.ts'
 import { runAgent } from '../../../src/app/agent/run.ts'
 import { agentsOn, genesisPath, readGenesis } from '../../../src/app/agent/state/membership-source.ts'
-import { runWitness } from '../../../src/consensus/witness/server.ts'
+import { WitnessServer } from '../../../src/consensus/witness/server.ts'
 import { loadConfiguration } from '../../../src/domain/config/load.ts'
 import { nodeView } from '../../../src/lib/kubernetes/node.ts'
 import { textAt } from '../../../src/lib/kubernetes/reading.ts'
@@ -99,7 +99,7 @@ test('a witness that is configured later gets a vote without a command', async (
   const tokenFile = put('token', 'only-for-this-test-0123456789abcdef')
   const stateDirectory = join(a1.directory, 'witness')
   const tls = { tlsCertFile: put('certificate', certificatePem), tlsKeyFile: put('tls-key', keyPem) }
-  const running = await runWitness({ listen: { host: '127.0.0.1', port: 0 }, ...tls, tokenFile, stateDirectory })
+  const running = await WitnessServer.start({ listen: { host: '127.0.0.1', port: 0 }, ...tls, tokenFile, stateDirectory })
   onTestFinished(async () => running.stop())
   const witness = { kind: 'http', url: `https://127.0.0.1:${running.port}`, caFile: put('ca', authority.certificatePem), tokenFile }
   for (const node of [a1, b1]) {

@@ -7,8 +7,8 @@ import { afterEach, expect, onTestFinished, test, vi } from 'vitest'
 import { FIRST, readerOf } from './witness.ts'
 import { digestOf } from '../../../src/consensus/protocol/membership.ts'
 import { createAuthority } from '../../../src/lib/tls.ts'
-import { createHttpWitness } from '../../../src/consensus/witness/http-client.ts'
-import { runWitness } from '../../../src/consensus/witness/server.ts'
+import { HttpWitness } from '../../../src/consensus/witness/http-client.ts'
+import { WitnessServer } from '../../../src/consensus/witness/server.ts'
 
 afterEach(() => vi.restoreAllMocks())
 
@@ -30,7 +30,7 @@ async function witnessNamed(certifiedName: string) {
   const authority = createAuthority()
   const { certificatePem, keyPem } = authority.server('witness', [certifiedName, '127.0.0.1'])
   const files = { caFile: put('ca.pem', authority.certificatePem), tokenFile: put('token', 'a-token-for-this-test-0123456789') }
-  const witness = await runWitness({
+  const witness = await WitnessServer.start({
     tlsCertFile: put('cert.pem', certificatePem),
     tlsKeyFile: put('key.pem', keyPem),
     tokenFile: files.tokenFile,
@@ -45,7 +45,7 @@ async function witnessNamed(certifiedName: string) {
   const read = async (how: keyof typeof dns): Promise<string> => {
     vi.spyOn(resolver, 'lookup').mockImplementation(dns[how] as never)
     const url = `https://${NAME}:${witness.port}`
-    const client = createHttpWitness({ ...files, url, addressFile, timeoutMs: 8_000, reader: readerOf('a1') })
+    const client = new HttpWitness({ ...files, url, addressFile, timeoutMs: 8_000, reader: readerOf('a1') })
     const answer = await client.request({ kind: 'read', id: 1, epoch: FIRST.epoch, digest: digestOf(FIRST) })
     client.close()
     return answer.kind === 'failed' ? answer.reason : answer.kind

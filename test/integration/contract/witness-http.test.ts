@@ -10,9 +10,9 @@ import type { WitnessConfiguration } from '../../../src/domain/config/subsystem-
 import { createAuthority } from '../../../src/lib/tls.ts'
 import { clusterId } from '../../../src/consensus/protocol/ids.ts'
 import { digestOf, type Membership, nextEpoch } from '../../../src/consensus/protocol/membership.ts'
-import { createHttpWitness } from '../../../src/consensus/witness/http-client.ts'
+import { HttpWitness } from '../../../src/consensus/witness/http-client.ts'
 import type { Reader, WitnessClient } from '../../../src/consensus/witness/register.ts'
-import { type RunningWitness, runWitness } from '../../../src/consensus/witness/server.ts'
+import { WitnessServer } from '../../../src/consensus/witness/server.ts'
 import { createRegister, FIRST, proposedOf, readerOf, type WitnessBed, witnessContract } from './witness.ts'
 
 const TOKEN = 'a-token-for-tests-only-0123456789'
@@ -49,13 +49,13 @@ async function openBed(): Promise<HttpBed> {
     log: { level: 'info' },
   }
   const caFile = put('ca.pem', authority.certificatePem)
-  let running: RunningWitness | undefined
+  let running: WitnessServer | undefined
   const bed: HttpBed = {
     configuration,
     folder,
     port: () => running?.port ?? 0,
     async start() {
-      running = await runWitness(configuration)
+      running = await WitnessServer.start(configuration)
     },
     async stop() {
       await running?.stop()
@@ -67,7 +67,7 @@ async function openBed(): Promise<HttpBed> {
     },
     client: (reader) => bed.clientWith(reader),
     clientWith(reader, change = {}) {
-      const client = createHttpWitness({
+      const client = new HttpWitness({
         url: change.url ?? `https://127.0.0.1:${bed.port()}`,
         caFile: change.caFile ?? caFile,
         tokenFile: change.tokenFile ?? configuration.tokenFile,
@@ -221,22 +221,22 @@ describe('the bundled witness', () => {
     const file = join(bed.configuration.stateDirectory, 'register.state')
     const whole = readFileSync(file)
     writeFileSync(file, whole.subarray(0, whole.length - 1))
-    await expect(runWitness(bed.configuration)).rejects.toMatchObject({ code: 'corrupt' })
+    await expect(WitnessServer.start(bed.configuration)).rejects.toMatchObject({ code: 'corrupt' })
     unlinkSync(file)
-    await expect(runWitness(bed.configuration)).rejects.toMatchObject({ code: 'lost' })
+    await expect(WitnessServer.start(bed.configuration)).rejects.toMatchObject({ code: 'lost' })
   })
 
   test('locks its state directory', async () => {
     const bed = await openBed()
-    await expect(runWitness(bed.configuration)).rejects.toMatchObject({ code: 'locked' })
+    await expect(WitnessServer.start(bed.configuration)).rejects.toMatchObject({ code: 'locked' })
   })
 
   test('does not start with a weak token or missing files, and names the field', async () => {
     const bed = await openBed()
     await bed.stop()
     writeFileSync(bed.configuration.tokenFile, 'short')
-    await expect(runWitness(bed.configuration)).rejects.toThrow(/tokenFile: saw 5 characters.*at least 16/)
-    await expect(runWitness({ ...bed.configuration, tokenFile: '/nowhere' })).rejects.toThrow(/tokenFile: saw ENOENT/)
+    await expect(WitnessServer.start(bed.configuration)).rejects.toThrow(/tokenFile: saw 5 characters.*at least 16/)
+    await expect(WitnessServer.start({ ...bed.configuration, tokenFile: '/nowhere' })).rejects.toThrow(/tokenFile: saw ENOENT/)
   })
 
   test('gives a failed answer with the reason after it has stopped', async () => {
@@ -277,7 +277,7 @@ describe('a witness killed in the middle of writes', () => {
     await createRegister(bed.client(readerOf('a1')))
     await bed.stop()
     const server = join(import.meta.dirname, '../../../src/consensus/witness/server.ts')
-    const script = `import(${JSON.stringify(server)}).then(async ({ runWitness }) => console.log((await runWitness(${JSON.stringify(bed.configuration)})).port))`
+    const script = `import(${JSON.stringify(server)}).then(async ({ WitnessServer }) => console.log((await WitnessServer.start(${JSON.stringify(bed.configuration)})).port))`
     let answered = 1
     for (let round = 1; round <= 3; round++) {
       const child = spawn(process.execPath, ['-e', script], { stdio: ['ignore', 'pipe', 'inherit'] })

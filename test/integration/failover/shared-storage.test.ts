@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, expect, test } from 'vitest'
-import { workloadFinder } from '../../../src/domain/containment/workloads.ts'
+import { WorkloadFinder } from '../../../src/domain/containment/workloads.ts'
 import { classifyPods } from '../../../src/domain/failover/plan/classify.ts'
 import { podView } from '../../../src/lib/kubernetes/pod.ts'
 import { persistentVolumeView } from '../../../src/lib/kubernetes/volumes.ts'
@@ -54,7 +54,7 @@ test.for<[string, Stored]>([
   const volume = persistentVolumeView({ metadata: { name: 'pv-1' }, spec: { ...persistentVolume, claimRef }, status: { phase: 'Bound' } })
   const volumes = new Map(persistentVolume === undefined ? [] : [[volume.name, volume]])
   const [classified] = classifyPods({ pods: [pod], vms: new Map(), vmis: new Map(), volumes }, defaultFailoverConfig)
-  const contained = await workloadFinder({ kubeletDirectory, localDrivers })()
+  const contained = await new WorkloadFinder({ kubeletDirectory, localDrivers }).find()
   expect({ needsProof: classified?.proofNeeded.kind !== 'none', isContained: contained.length > 0 }).toEqual({
     needsProof: isShared,
     isContained: isShared,

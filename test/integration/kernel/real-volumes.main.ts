@@ -33,7 +33,7 @@ const staged = join(
 createOwnPod(kubeletDirectory)
 const containment = new Containment(
   { form: 'processGroup', kubeletDirectory, cgroupRoot: '/nowhere', podUid: OWN_POD_UID, localDrivers: [] },
-  { killWithinMs: 20_000, lookEveryMs: 600_000, nowMs: () => performance.now(), onBreach: () => undefined },
+  { killTimeoutMs: 20_000, lookEveryMs: 600_000, nowMs: () => performance.now(), onBreach: () => undefined },
 )
 const membership = fencing(first, 'b1', 'b2')
 const fenced = agent('b1', { durable: { membership } })

@@ -34,7 +34,7 @@ export const ruleMutations = [
   }),
   ...caughtBy('src/domain/containment/open-volumes', 'domain/containment/open-volumes.ts', {
     "writes === '0'": 'true',
-    'memory?.save([...known.values()])': '',
+    'this.#memory?.save([...this.#known.values()])': '',
     '.includes(basename(path))': '.includes("")',
   }),
   ...caughtBy('src/domain/containment/pods.kernel-writes', 'domain/containment/pods.ts', {
@@ -222,7 +222,7 @@ export const ruleMutations = [
     'isLastVoter || ': '',
     ' || statement?.isLeaving !== false': '',
   }),
-  ...caughtBy('src/domain/containment/cgroup.test', 'domain/containment/cgroup.ts#cgroupGrip', { "freeze.trim() === '1'": 'false' }),
+  ...caughtBy('src/domain/containment/cgroup.test', 'domain/containment/cgroup.ts#CgroupControl', { "freeze.trim() === '1'": 'false' }),
   ...caughtBy('src/app/agent/guard/long-grace', 'app/agent/guard/long-grace.ts#LongGrace', {
     'mayRelease && evictionMs': 'evictionMs',
     'evictionMs >= LONG_GRACE_MS': 'true',
@@ -261,7 +261,7 @@ export const ruleMutations = [
     'areAllKnown &&': '',
     'absent.every(isKnownBehind)': 'true',
   }),
-  ...caughtBy('test/integration/contract/witness-dns', 'consensus/witness/http-client.ts#createLastAddress', {
+  ...caughtBy('test/integration/contract/witness-dns', 'consensus/witness/http-client.ts#AddressCache', {
     'readAddresses(file).get(host)': 'undefined',
   }),
   ...caughtBy('src/domain/drbd/version', 'domain/drbd/version.ts#judgeVersion', { "isBefore(version, '9.1.7')": 'false' }),

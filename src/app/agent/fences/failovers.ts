@@ -15,7 +15,7 @@ import { fenceId } from '../../../domain/failover/fence/names.ts'
 import type { Proofs } from '../../../domain/failover/fence/proofs.ts'
 import type { Plugin, StorageAnswers, StorageSystem } from '../../../domain/plugin.ts'
 import { createProofs, gateOf } from '../../../domain/proofs/proofs.ts'
-import { createDataGate } from '../../../domain/storage/data-gate.ts'
+import { PluginDataGate } from '../../../domain/storage/data-gate.ts'
 import { type UnfenceBackoff, waitsForMs } from '../../../domain/unfence/flapping.ts'
 import { guardedWrites } from '../../../lib/kubernetes/client.ts'
 import type { Metrics } from '../../../lib/observe/metrics.ts'
@@ -156,6 +156,12 @@ export class Failovers {
     const ask = <Question extends keyof StorageAnswers>(question: Question, driver: string): StorageAnswers[Question] | undefined =>
       answers.find((one) => one.drivers.includes(driver) && one[question] !== undefined)?.[question]
     const before = this.statuses.get(committed.epoch)
+    const dataGate = new PluginDataGate((volumes) => gateOf(storageFacts(), volumes, drbdDrivers), {
+      drbdDrivers,
+      judgeOf: (driver) => ask('isDataCurrent', driver),
+      nowMs,
+      onAnswer: poke,
+    })
     const failover: Failover = new Failover({
       committed,
       finished: before?.phase === 'Finished' ? before : undefined,
@@ -164,12 +170,7 @@ export class Failovers {
       proofs: restrictProofs(
         createProofs({ state, nowMs, storageFacts, isBlocked: (node, driver) => ask('isBlocked', driver)?.(node, driver) }),
       ),
-      dataGate: createDataGate((volumes) => gateOf(storageFacts(), volumes, drbdDrivers), {
-        drbdDrivers,
-        judgeOf: (driver) => ask('isDataCurrent', driver),
-        nowMs,
-        onAnswer: poke,
-      }),
+      dataGate: (volumes) => dataGate.check(volumes),
       attachObstacle: ({ driver, handle }) => ask('attachObstacle', driver)?.(handle),
       frozenVolumes: (lost) => {
         const facts = storageFacts()

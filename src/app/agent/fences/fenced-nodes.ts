@@ -8,7 +8,7 @@ import { writeReply } from '../../../domain/unfence/annotations.ts'
 import type { Unfencing } from '../../../domain/unfence/unfencing.ts'
 import type { Subscription } from '../../../lib/kubernetes/cache.ts'
 import type { NodeView } from '../../../lib/kubernetes/node.ts'
-import { createPoll, type Poll } from '../../../lib/time/poll.ts'
+import { Poll } from '../../../lib/time/poll.ts'
 import { type NodeUnfence, together, unfenceOnNode } from '../requests/annotations.ts'
 import { NAME_RULE } from '../requests/request.ts'
 import type { Failovers } from './failovers.ts'
@@ -33,7 +33,7 @@ export class FencedNodes {
     this.#failovers = failovers
     this.#unfencing = unfencing
     this.#onExpectedChange = onExpectedChange
-    this.#poll = createPoll((membership, views) => this.#check(membership, views), {
+    this.#poll = new Poll((membership, views) => this.#check(membership, views), {
       nowMs: env.nowMs,
       everyMs: CHECK_INTERVAL_MS,
       onError: (error) => env.log.error({ error }, 'cannot check the fenced Nodes'),

@@ -43,7 +43,7 @@ export interface InitOptions {
   readonly accepted?: { readonly lines: readonly string[]; readonly by: string }
   readonly print: (line: string) => void
   /** How long to wait for the agents to hear each other. */
-  readonly hearWithinMs?: number
+  readonly hearTimeoutMs?: number
 }
 
 class InitError extends Error {
@@ -79,7 +79,7 @@ export async function initialise(options: InitOptions): Promise<Pick<RunningClus
 
 /** An agent without a membership either joins within seconds, or the other Nodes' annotations are left over and about to be replaced. */
 async function awaitRunningCluster(options: InitOptions, before: Membership | undefined): Promise<RunningCluster | undefined> {
-  const untilMs = nowMs() + (options.hearWithinMs ?? HEAR_TIMEOUT_MS)
+  const untilMs = nowMs() + (options.hearTimeoutMs ?? HEAR_TIMEOUT_MS)
   let running = await findRunningCluster(options.client, before)
   if (running?.waiting.length) options.print(`waiting for ${firstNames(running.waiting)} to join cluster ${running.clusterId}`)
   while (running?.waiting.length) {
@@ -206,11 +206,11 @@ async function readyNodes({ client, roomLabel, nodes: only }: InitOptions): Prom
 
 /** After genesis, a node without a majority is paused and an unheard room is fenced. */
 async function requireHearing(
-  { client, namespace, print, hearWithinMs = HEAR_TIMEOUT_MS }: InitOptions,
+  { client, namespace, print, hearTimeoutMs = HEAR_TIMEOUT_MS }: InitOptions,
   nodes: readonly GenesisNode[],
 ): Promise<readonly Hearing[]> {
   print(`asking ${nodes.length} agents which peers they hear`)
-  const hearings = await callRoll(client, namespace, nodes, hearWithinMs)
+  const hearings = await callRoll(client, namespace, nodes, hearTimeoutMs)
   if (doAllHear(hearings)) {
     print('every agent hears every other one')
     return hearings

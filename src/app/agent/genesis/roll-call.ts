@@ -22,17 +22,17 @@ import {
 
 const LOOK_EVERY_MS = 500
 
-/** @returns the last answers, once all agents hear each other or `withinMs` has passed. Rejects with `KubeError`. */
+/** @returns the last answers, once all agents hear each other or `timeoutMs` has passed. Rejects with `KubeError`. */
 export async function callRoll(
   client: KubeClient,
   namespace: string,
   agents: readonly CalledAgent[],
-  withinMs: number,
+  timeoutMs: number,
 ): Promise<readonly Hearing[]> {
   const call: RollCall = { id: randomUUID(), agents: agents.map(({ node, addresses }) => ({ node, addresses })) }
   const uid = await writeCall(client, namespace, call)
   try {
-    const untilMs = realClock.nowMs() + withinMs
+    const untilMs = realClock.nowMs() + timeoutMs
     for (;;) {
       const hearings = await readHearings(client, call)
       if (doAllHear(hearings) || realClock.nowMs() > untilMs) return hearings

@@ -2,8 +2,8 @@
 import type { ContainmentLevel } from '../../../consensus/protocol/process.ts'
 import { mayKeepHeldMounts } from '../../../consensus/protocol/running.ts'
 import { Containment } from '../../../domain/containment/containment.ts'
-import { isGuest, watchSleep } from '../../../domain/containment/host.ts'
-import { createVolumeMemory, type KernelFiles } from '../../../domain/containment/open-volumes.ts'
+import { isGuest, SleepDetector } from '../../../domain/containment/host.ts'
+import { type KernelFiles, VolumeFile } from '../../../domain/containment/open-volumes.ts'
 import type { Pods } from '../../../domain/containment/pods.ts'
 import type { Storage } from '../../../domain/drbd/runtime/storage.ts'
 import type { Env } from '../../../domain/env.ts'
@@ -36,7 +36,7 @@ export class PodGuard {
   readonly #containing: Containing
   readonly #reset: SelfReset
   readonly #workloads: WorkloadFacts
-  readonly #timeSlept: () => number
+  readonly #sleep: SleepDetector
 
   constructor(env: Env, peers: GuardPeers, kernelFiles?: KernelFiles) {
     const { configuration, client, signal, nowMs, state } = env
@@ -51,12 +51,12 @@ export class PodGuard {
           ...events,
           drbd: peers.drbd,
           pausedVolumes: peers.pausedVolumes,
-          killWithinMs: configuration.timings.killMs,
+          killTimeoutMs: configuration.timings.killMs,
           lookEveryMs: CHECK_INTERVAL_MS,
           nowMs,
           isHeldSinceBoot: state().process.isFreshBoot && isOfThisBoot(heldBootFile(stateDirectory)),
           mayKeepHeldMounts: () => mayKeepHeldMounts(state(), nowMs()),
-          volumeMemory: createVolumeMemory(stateDirectory, state().self.bootId),
+          volumeMemory: new VolumeFile(stateDirectory, state().self.bootId),
           kernelFiles,
           isServing,
         }),
@@ -73,7 +73,7 @@ export class PodGuard {
       isBlind: () => this.blindness() !== undefined,
       isGuest,
     })
-    this.#timeSlept = watchSleep(nowMs)
+    this.#sleep = new SleepDetector(nowMs)
     signal.addEventListener('abort', () => this.#containing.containment.stop())
   }
 
@@ -102,7 +102,7 @@ export class PodGuard {
 
   /** Call it at every tick. */
   review(): void {
-    const sleptMs = Math.round(this.#timeSlept())
+    const sleptMs = Math.round(this.#sleep.sleptMs())
     if (sleptMs > 0) {
       this.#env.feed({ kind: 'woke' })
       this.#env.log.error({ sleptMs }, 'this host was suspended, so its permit is void; prevent that with: systemctl mask sleep.target')

@@ -5,7 +5,7 @@ import { isUnmounting } from '../../../domain/containment/verification.ts'
 import { readServing } from '../../../domain/containment/workloads.ts'
 import type { Log } from '../../../lib/observe/log.ts'
 import type { Metrics } from '../../../lib/observe/metrics.ts'
-import { startObserveServer } from '../../../lib/observe/server.ts'
+import { ObserveServer } from '../../../lib/observe/server.ts'
 import { nowMs } from '../../../lib/time/clock.ts'
 
 export interface RunningAgent {
@@ -31,7 +31,7 @@ export async function runInert(configuration: Configuration, error: InertReason,
   const serving = await readServing(configuration.stateDirectory)
   const containment = new Containment(configuration.containment, {
     isServing: (podUid) => serving.includes(podUid),
-    killWithinMs: configuration.timings.killMs,
+    killTimeoutMs: configuration.timings.killMs,
     lookEveryMs: LOOK_EVERY_MS,
     nowMs,
     onBreach: ({ unverified }) => {
@@ -47,7 +47,7 @@ export async function runInert(configuration: Configuration, error: InertReason,
   }
   logInert()
   const timer = setInterval(logInert, LOG_EVERY_MS)
-  const observe = await startObserveServer({
+  const observe = await ObserveServer.start({
     host: configuration.observe.host,
     port: configuration.observe.port,
     metrics: () => metrics.registry.metrics(),

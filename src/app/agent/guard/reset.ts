@@ -1,6 +1,6 @@
 /** Resets this node when containment fails, and reports the reason after the boot. Adapter shell. */
 import { join } from 'node:path'
-import { type LastReset, openLastReset, reboot, type Reset } from '../../../domain/containment/reboot.ts'
+import { LastReset, reboot, type Reset } from '../../../domain/containment/reboot.ts'
 import type { Env } from '../../../domain/env.ts'
 import { isKubeError } from '../../../lib/kubernetes/errors.ts'
 import { eventObject, nodeSubject } from '../../../lib/kubernetes/events.ts'
@@ -21,13 +21,13 @@ export class SelfReset {
     const file = join(configuration.stateDirectory, 'last-reset.json')
     this.#env = env
     try {
-      this.#record = openLastReset(file)
+      this.#record = new LastReset(file)
     } catch (error) {
       log.warn({ error }, `the reason for a self-reset will not be saved: ${file} cannot be opened`)
       return
     }
-    const { counts, last: lastReset, close } = this.#record
-    signal.addEventListener('abort', close)
+    const { counts, last: lastReset } = this.#record
+    signal.addEventListener('abort', () => this.#record?.close())
     for (const [cause, count] of Object.entries(counts)) metrics.resets.inc({ cause }, count)
     if (lastReset === undefined || lastReset.bootId === state().self.bootId) return
     log.warn({ lastReset }, `roomfence reset this node before this boot: ${lastReset.reason}`)

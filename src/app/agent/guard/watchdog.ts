@@ -144,7 +144,7 @@ export class NodeWatchdog {
       this.limit()
       const { descriptor, timeoutMs, timeLeftFile, identity } = device
       const isChecked = timeoutMs >= MIN_COUNTDOWN_MS && existsSync(timeLeftFile)
-      const countdown = isChecked ? { file: timeLeftFile, withinMs: timeoutMs / 2 } : undefined
+      const countdown = isChecked ? { file: timeLeftFile, maxWaitMs: timeoutMs / 2 } : undefined
       petter.start({ descriptor, everyMs: Math.min(PET_EVERY_MS, timeoutMs / 5), countdown }, (isStuck) => this.#state(device, isStuck))
       const { tooShort } = this.facts()
       if (tooShort !== undefined) log.warn(tooShort)

@@ -5,7 +5,7 @@ import type { Pods } from '../../../domain/containment/pods.ts'
 import { whyBlind } from '../../../domain/containment/pod-visibility.ts'
 import type { Env } from '../../../domain/env.ts'
 import { messageOf } from '../../../lib/problem.ts'
-import { createPoll, type Poll } from '../../../lib/time/poll.ts'
+import { Poll } from '../../../lib/time/poll.ts'
 import type { LongGrace } from './long-grace.ts'
 import { deleteHolders, isEmptied, keepPodsAway } from './own-pods.ts'
 
@@ -29,7 +29,7 @@ export class WorkloadFacts {
     this.#env = env
     this.#pods = pods
     this.#longGrace = longGrace
-    this.#api = createPoll((call) => call(AbortSignal.timeout(env.state().timings.apiCallMs)), {
+    this.#api = new Poll((call) => call(AbortSignal.timeout(env.state().timings.apiCallMs)), {
       nowMs: env.nowMs,
       everyMs: API_INTERVAL_MS,
       onError: (error) => env.log.warn({ error }, REFUSED),

@@ -5,8 +5,8 @@ import { join } from 'node:path'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { first, lifeOf, names } from '../../../../test/support/protocol-states.ts'
 import { epoch, type NodeId } from '../../../consensus/protocol/ids.ts'
-import { openKeyRing } from '../../../consensus/wire/keys.ts'
-import { createTransport } from '../../../consensus/wire/transport.ts'
+import { KeyRing } from '../../../consensus/wire/keys.ts'
+import { Transport } from '../../../consensus/wire/transport.ts'
 import { advanceRotation } from './network.ts'
 
 let keyClockMs = 0
@@ -15,13 +15,13 @@ async function startNode(folder: string, node: NodeId, key: string) {
   const files = { file: join(folder, node), handOverFile: join(folder, `${node}.handover`) }
   const write = (name: string): void => writeFileSync(files.file, `${name}-0123456789abcdef0123456789abcdef`, { mode: 0o600 })
   write(key)
-  const keys = openKeyRing(
+  const keys = new KeyRing(
     files,
     (problem) => expect.fail(problem),
     () => keyClockMs,
   )
   const paths = [{ name: 'node', listenHost: '127.0.0.1', listenPort: 0 }]
-  const transport = await createTransport({ node, incarnation: lifeOf(node), paths, keys, clock: () => performance.now() })
+  const transport = await Transport.open({ node, incarnation: lifeOf(node), paths, keys, clock: () => performance.now() })
   const heard = new Set<string>()
   transport.onMessage(({ from, message }) => message.kind === 'want' && heard.add(`${from} ${message.epoch}`))
   const stop = async (): Promise<void> => {

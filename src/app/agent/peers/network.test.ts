@@ -2,7 +2,7 @@ import { afterEach, expect, test, vi } from 'vitest'
 import { testEnv } from '../../../../test/support/env.ts'
 import { incarnation, nodeId } from '../../../consensus/protocol/ids.ts'
 import { keyOf } from '../../../consensus/wire/packet.ts'
-import { createTransport, type Transport } from '../../../consensus/wire/transport.ts'
+import { Transport } from '../../../consensus/wire/transport.ts'
 import { Network, PeerProbes } from './network.ts'
 
 const running: Transport[] = []
@@ -14,7 +14,7 @@ const key = keyOf(Buffer.alloc(32, 7))
 const [a1, b1] = [nodeId('a1'), nodeId('b1')]
 
 async function start(name: string, probes?: PeerProbes): Promise<Transport> {
-  const transport = await createTransport({
+  const transport = await Transport.open({
     node: nodeId(name),
     incarnation: incarnation(`${name}-life`),
     paths: ['node', 'storage'].map((path) => ({ name: path, listenHost: '127.0.0.1', listenPort: 0 })),
@@ -26,7 +26,7 @@ async function start(name: string, probes?: PeerProbes): Promise<Transport> {
   return transport
 }
 
-test('large packets come back on each path, and tell how fast the other clock runs', async () => {
+test('large probes are echoed on each path, and measure the peer’s clock rate', async () => {
   let nowMs = 1_000
   const heardOnMs = new Map([
     ['b1 node', Infinity],
@@ -54,7 +54,7 @@ test('large packets come back on each path, and tell how fast the other clock ru
   )
 })
 
-test('the rate of a clock is taken over a while, and begins anew with the peer', () => {
+test('a clock rate is measured over an interval, which restarts with the peer’s process', () => {
   const probes = new PeerProbes(new Map())
   const echo = (atMs: number, theirMs: number, life = 'x') =>
     probes.onEcho({ from: b1, life, path: 'node', askedAtMs: atMs, theirMs, atMs })

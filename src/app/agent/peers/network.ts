@@ -4,7 +4,7 @@ import { type Address, isSameAddresses, type Membership } from '../../../consens
 import type { KeyRing } from '../../../consensus/wire/keys.ts'
 import { type ClockRate, clockRate, type ClockSample, clockSample, type Echo } from '../../../consensus/wire/probe.ts'
 import { WANTED_RECEIVE_BUFFER_BYTES } from '../../../consensus/wire/sockets.ts'
-import { type AgentMessage, createTransport, type Peer, type Transport } from '../../../consensus/wire/transport.ts'
+import { type AgentMessage, type Peer, Transport } from '../../../consensus/wire/transport.ts'
 import type { Configuration } from '../../../domain/config/schema.ts'
 import type { Env } from '../../../domain/env.ts'
 import { nowMs } from '../../../lib/time/clock.ts'
@@ -45,7 +45,7 @@ export class Network {
   static async open(env: NetworkEnv, incarnation: Incarnation, keys: KeyRing): Promise<Network> {
     const { configuration, metrics, log } = env
     const network = new Network(env)
-    network.transport = await createTransport({
+    network.transport = await Transport.open({
       node: nodeId(configuration.node),
       incarnation,
       paths: configuration.paths.map(({ name, listenHost, listenPort }) => ({ name, listenHost, listenPort })),

@@ -8,7 +8,7 @@ import type { Env } from '../../../domain/env.ts'
 import { NODE_LEASE_NAMESPACE } from '../../../domain/failover/plan/leases.ts'
 import { listNodes } from '../../../lib/kubernetes/node.ts'
 import { leaseView, paths } from '../../../lib/kubernetes/resources.ts'
-import { createPoll, type Poll } from '../../../lib/time/poll.ts'
+import { Poll } from '../../../lib/time/poll.ts'
 import { agentsOn, readRoom } from '../state/membership-source.ts'
 import type { Network } from './network.ts'
 
@@ -34,9 +34,9 @@ export class NodeLookups {
     const leasesEveryMs = Math.min(10_000, Math.max(1_000, state().timings.restartMs / READS_PER_RESTART))
     this.#env = env
     this.#isCoordinator = isCoordinator
-    this.#leases = createPoll(readLeases, every(leasesEveryMs, 'the Leases of silent nodes'))
-    this.#addresses = createPoll(async () => network.introduce(await readSilentAgents(env)), every(ADDRESSES_EVERY_MS, 'the Nodes'))
-    this.#label = createPoll(followLabel, every(LABEL_EVERY_MS, 'the room label'))
+    this.#leases = new Poll(readLeases, every(leasesEveryMs, 'the Leases of silent nodes'))
+    this.#addresses = new Poll(async () => network.introduce(await readSilentAgents(env)), every(ADDRESSES_EVERY_MS, 'the Nodes'))
+    this.#label = new Poll(followLabel, every(LABEL_EVERY_MS, 'the room label'))
   }
 
   /** Call it several times a second. */

@@ -4,7 +4,7 @@ import type { Env } from '../../../domain/env.ts'
 import { protectionOf } from '../../../domain/failover/outcome/protection.ts'
 import type { Capacity } from '../../../domain/scheduling/capacity.ts'
 import { mustRunOnce } from '../../../lib/kubernetes/pod.ts'
-import { createPoll, type Poll } from '../../../lib/time/poll.ts'
+import { Poll } from '../../../lib/time/poll.ts'
 import type { ClusterCount } from '../../../report/conditions/agent-facts.ts'
 import { clusterProblems, type Prediction, predictLoss, type Survey } from '../../../report/room-loss/survey.ts'
 import { surveyOf } from './drill.ts'
@@ -40,7 +40,7 @@ export class CapacityCount {
       env.log.warn({ error }, 'cannot check the spare capacity; trying again later')
     }
     const everyMs = env.configuration.failover.capacityEveryMs
-    this.#poll = createPoll(async (membership: Membership) => this.#count(membership), { nowMs: env.nowMs, everyMs, onError })
+    this.#poll = new Poll(async (membership: Membership) => this.#count(membership), { nowMs: env.nowMs, everyMs, onError })
   }
 
   /** Called several times a second. It reads the cluster only when a count is due. */

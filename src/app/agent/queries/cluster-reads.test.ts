@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { fenceOfRoomB } from '../../../../test/support/watched.ts'
-import { createFencesRead } from './cluster-reads.ts'
+import { FenceReader } from './cluster-reads.ts'
 
 test('readers share one call every two seconds, and get the last result during an API outage', async () => {
   let nowMs = 0
@@ -16,7 +16,7 @@ test('readers share one call every two seconds, and get the last result during a
       return { items }
     },
   } as never
-  const read = createFencesRead({ client, nowMs: () => nowMs, signal: new AbortController().signal })
+  const { read } = new FenceReader({ client, nowMs: () => nowMs, signal: new AbortController().signal })
   await Promise.all([read(), read()])
   nowMs = 1_999
   const { fences, problem } = await read()

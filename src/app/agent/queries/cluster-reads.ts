@@ -28,18 +28,23 @@ const LIMIT_MS = 3_000
 
 const isOver = ({ status }: Fence): boolean => status.phase === 'Finished' || status.phase === 'Unfenced'
 
-export function createFencesRead({ client, nowMs, signal }: Pick<Env, 'client' | 'nowMs' | 'signal'>): () => Promise<FencesRead> {
-  let known: readonly Fence[] = []
-  const read = async (): Promise<FencesRead> => {
+export class FenceReader {
+  readonly read: () => Promise<FencesRead>
+  #known: readonly Fence[] = []
+
+  constructor(env: Pick<Env, 'client' | 'nowMs' | 'signal'>) {
+    this.read = cachedFor(EVERY_MS, env.nowMs, async () => this.#list(env))
+  }
+
+  async #list({ client, signal }: Pick<Env, 'client' | 'signal'>): Promise<FencesRead> {
     try {
       const fences = (await readFences(client, { signal, timeoutMs: LIMIT_MS })).toSorted((a, b) => b.spec.epoch - a.spec.epoch)
-      known = fences.map((fence, place) => (place > 0 && isOver(fence) ? { ...fence, status: { ...fence.status, workloads: [] } } : fence))
-      return { fences: known, problem: '' }
+      this.#known = fences.map((one, place) => (place > 0 && isOver(one) ? { ...one, status: { ...one.status, workloads: [] } } : one))
+      return { fences: this.#known, problem: '' }
     } catch (error) {
-      return { fences: known, problem: `no API server gives them: ${messageOf(error)}` }
+      return { fences: this.#known, problem: `no API server gives them: ${messageOf(error)}` }
     }
   }
-  return cachedFor(EVERY_MS, nowMs, read)
 }
 
 // Asks the API server which permissions the agents lack.

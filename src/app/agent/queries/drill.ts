@@ -2,7 +2,7 @@
 import { type NodeId, nodeId } from '../../../consensus/protocol/ids.ts'
 import { fencedNodes, type Membership, withStanding } from '../../../consensus/protocol/membership.ts'
 import { proofTimesOf, type State } from '../../../consensus/protocol/state.ts'
-import { fenceWithinMs, graceLastsMs, silentAfterMs } from '../../../consensus/protocol/timings.ts'
+import { maxFenceMs, graceLastsMs, silentAfterMs } from '../../../consensus/protocol/timings.ts'
 import { instanceNodesOf } from '../../../domain/datastore/runtime/voting.ts'
 import { type StorageFacts, unprotectedReplica } from '../../../domain/drbd/replicas/storage-proof.ts'
 import type { Env } from '../../../domain/env.ts'
@@ -66,7 +66,7 @@ export async function drill(room: string, options: DrillOptions): Promise<Drill>
   const survey = await surveyOf(options, known.state)
   const prediction = await forecastRoom(room, survey, options)
   const { plan, capacity, vms, moves } = prediction
-  const fenceSeconds = Math.ceil(fenceWithinMs(known.state.timings) / 1000)
+  const fenceSeconds = Math.ceil(maxFenceMs(known.state.timings) / 1000)
   const launchers = new Set(plan.verdicts.flatMap(({ pod, classified }) => (classified.podClass === 'launcher' ? [fullName(pod)] : [])))
   const isAnnotated = plan.verdicts.some(({ pod, classified }) => classified.priority !== pod.priority)
   const starts = vms.length > 0 ? vms.flatMap(({ seconds }) => seconds ?? []) : [fenceSeconds]
@@ -151,7 +151,7 @@ function uncheckedReferences({ pods }: Survey, lost: ReadonlySet<string>): Findi
 /** Only a loss includes the detection and the proof. After a planned stop, the times of the restart are added to the forecast. */
 function lastMeasured({ losses, state }: AgentFacts): Drill['measured'] {
   const { id, startedAt, cause, vms = [] } = losses?.incidents[0] ?? {}
-  const addedSeconds = cause === 'planned' ? fenceWithinMs(state.timings) / 1_000 : 0
+  const addedSeconds = cause === 'planned' ? maxFenceMs(state.timings) / 1_000 : 0
   const times = vms.flatMap(({ state: now, downSeconds }) =>
     now === 'running' && downSeconds !== undefined ? [downSeconds + addedSeconds] : [],
   )
@@ -185,7 +185,7 @@ export async function forecastRoom(room: string, cluster: Survey, options: Drill
     config: { ...failover, apiCallMs: timings.apiCallMs, localDrivers: containment.localDrivers },
     cluster,
     fenced: new Set<string>(fencedNodes(membership)),
-    fenceMs: fenceWithinMs(known.state.timings),
+    fenceMs: maxFenceMs(known.state.timings),
     provedAfterMs,
     isFreezing: freezingOf(known, storageFacts),
     unaskedDrivers: [LONGHORN_DRIVER, ...known.arrays.map(({ driver }) => driver), ...new Set(isNetworkNeeded ? otherDrivers : [])],

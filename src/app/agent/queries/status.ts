@@ -10,7 +10,7 @@ import { permitWait } from '../../../consensus/protocol/permit-wait.ts'
 import { nodeProof } from '../../../consensus/protocol/proof.ts'
 import { hasPermit, mayRunUntilMs } from '../../../consensus/protocol/running.ts'
 import { proofTimesOf, type State } from '../../../consensus/protocol/state.ts'
-import { agreedOf, fenceWithinMs } from '../../../consensus/protocol/timings.ts'
+import { agreedOf, maxFenceMs } from '../../../consensus/protocol/timings.ts'
 import { isWitnessInReach } from '../../../consensus/protocol/witness-view.ts'
 import type { Transport } from '../../../consensus/wire/transport.ts'
 import type { StorageStatus } from '../../../domain/drbd/runtime/storage-status.ts'
@@ -122,7 +122,7 @@ export function statusOf(shell: ShellStatus) {
 
 /** The time from the first silence to the fence, if nothing vetoes it. */
 const fencedAfter = ({ timings }: State) => ({
-  room: seconds(fenceWithinMs(timings)),
+  room: seconds(maxFenceMs(timings)),
   node: seconds(timings.detectNodeMs + timings.attemptMs),
 })
 

@@ -26,7 +26,7 @@ import { followSurvivors, recordedOutcome, vmOutcomes } from '../../../domain/fa
 import type { Subscription } from '../../../lib/kubernetes/cache.ts'
 import type { VirtualMachineView } from '../../../lib/kubernetes/kubevirt.ts'
 import { messageOf } from '../../../lib/problem.ts'
-import { createPoll } from '../../../lib/time/poll.ts'
+import { Poll } from '../../../lib/time/poll.ts'
 import type { Failovers } from '../fences/failovers.ts'
 import type { VmWatch } from './vm-watch.ts'
 
@@ -84,9 +84,9 @@ export class IncidentFollower {
     const onError = (error: unknown): void => {
       this.#failure = `the Fences cannot be read: ${messageOf(error)}`
     }
-    this.#poll = createPoll(async (epoch: number) => this.#read(epoch), { nowMs: env.nowMs, everyMs: BUSY_EVERY_MS, onError })
+    this.#poll = new Poll(async (epoch: number) => this.#read(epoch), { nowMs: env.nowMs, everyMs: BUSY_EVERY_MS, onError })
     const onNotRecorded = (error: unknown): void => env.log.debug({ error }, 'could not record the outcomes of the VMs; retrying')
-    this.#recording = createPoll(async () => this.#record(), { nowMs: env.nowMs, everyMs: BUSY_EVERY_MS, onError: onNotRecorded })
+    this.#recording = new Poll(async () => this.#record(), { nowMs: env.nowMs, everyMs: BUSY_EVERY_MS, onError: onNotRecorded })
     env.signal.addEventListener('abort', () => this.#watch(false))
   }
 

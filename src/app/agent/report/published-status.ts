@@ -6,7 +6,7 @@ import type { Env } from '../../../domain/env.ts'
 import { type Losses, MAX_LISTED_VMS } from '../../../domain/failover/outcome/losses.ts'
 import { isKubeError } from '../../../lib/kubernetes/errors.ts'
 import { textAt } from '../../../lib/kubernetes/reading.ts'
-import { createPoll } from '../../../lib/time/poll.ts'
+import { Poll } from '../../../lib/time/poll.ts'
 import { type CheckResult, checkText } from '../../../report/check.ts'
 import type { ClusterCount } from '../../../report/conditions/agent-facts.ts'
 import { adviceLines } from '../../../report/conditions/columns.ts'
@@ -86,7 +86,7 @@ export class StatusConfigMap {
     }
     this.#env = env
     this.#path = publishedPath(env.configuration.cluster.namespace)
-    this.#poll = createPoll(async (status: () => PublishedStatus) => this.#write(status), { ...env, everyMs: MIN_INTERVAL_MS, onError })
+    this.#poll = new Poll(async (status: () => PublishedStatus) => this.#write(status), { ...env, everyMs: MIN_INTERVAL_MS, onError })
   }
 
   /** Call it every few seconds. It writes at a bounded rate. */

@@ -29,7 +29,7 @@ const COUNT_FRESH_MS = 2_000
 const COUNT_RETRY_MS = 15_000
 const COUNT_EVERY_MS = 60_000
 /** A count that could not be read again is dropped after this time. */
-const COUNT_KEPT_MS = 150_000
+const MAX_COUNT_AGE_MS = 150_000
 /** `roomfence status` must not wait for a slow API server. The read goes on. */
 const COUNT_WAIT_MS = 400
 const AGENTS_FRESH_MS = 5_000
@@ -144,7 +144,7 @@ export class Report {
     const { state, nowMs } = this.#env
     if (isCoordinator()) return counted()
     const { count, atMs = -Infinity } = this.#published ?? {}
-    return count?.epoch === state().durable.membership?.epoch && nowMs() - atMs < COUNT_KEPT_MS ? count : undefined
+    return count?.epoch === state().durable.membership?.epoch && nowMs() - atMs < MAX_COUNT_AGE_MS ? count : undefined
   }
 }
 

@@ -11,10 +11,10 @@ import type { Subscription } from '../../../lib/kubernetes/cache.ts'
 import type { VirtualMachineInstanceView } from '../../../lib/kubernetes/kubevirt.ts'
 import { paths } from '../../../lib/kubernetes/resources.ts'
 import { persistentVolumeView, resourceOfHandle } from '../../../lib/kubernetes/volumes.ts'
-import { createPoll } from '../../../lib/time/poll.ts'
+import { Poll } from '../../../lib/time/poll.ts'
 
 /** Long enough for a fence that waits for an operator or for an API server. */
-const STOPPED_KEPT_MS = 3_600_000
+const STOPPED_RETENTION_MS = 3_600_000
 const MAX_STOPPED = 5_000
 const VOLUMES_MIN_INTERVAL_MS = 30_000
 const VOLUMES_PAGE = 250
@@ -37,7 +37,7 @@ export class VmWatch {
   constructor(env: Env) {
     this.#env = env
     // A failed read is repeated, because the volumes are still missing.
-    this.#volumes = createPoll(async () => this.#readVolumes(), {
+    this.#volumes = new Poll(async () => this.#readVolumes(), {
       nowMs: env.nowMs,
       everyMs: VOLUMES_MIN_INTERVAL_MS,
       onError: () => {},
@@ -96,7 +96,7 @@ export class VmWatch {
       const { namespace, name, uid, nodeName: node } = before
       const member = this.#env.state().durable.membership?.members.find((one) => one.node === node && one.standing === 'fenced')
       this.#stopped.push({ kind: kindOf(before), namespace, name, uid, node, at, fencedIn: member?.lastFence })
-      while (this.#stopped.length > MAX_STOPPED || Date.parse(this.#stopped[0]?.at ?? at) < Date.parse(at) - STOPPED_KEPT_MS)
+      while (this.#stopped.length > MAX_STOPPED || Date.parse(this.#stopped[0]?.at ?? at) < Date.parse(at) - STOPPED_RETENTION_MS)
         this.#stopped.shift()
     }
     if (!next) return void this.#instances.delete(key)

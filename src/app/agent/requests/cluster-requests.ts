@@ -11,7 +11,7 @@ import { fenceId } from '../../../domain/failover/fence/names.ts'
 import { at, listAt, numberAt, textAt, texts } from '../../../lib/kubernetes/reading.ts'
 import { paths } from '../../../lib/kubernetes/resources.ts'
 import { type Collection, startCollection } from '../../../lib/kubernetes/watch.ts'
-import { createPoll, type Poll } from '../../../lib/time/poll.ts'
+import { Poll } from '../../../lib/time/poll.ts'
 import { NodeConfirmations } from './node-confirmations.ts'
 import { OpenRequests } from './open-requests.ts'
 import { missingPolicies } from './policies.ts'
@@ -73,7 +73,7 @@ export class ClusterRequests {
       env.log.debug({ error }, "could not read or answer operators' requests")
       return RETRY_MS
     }
-    this.#replying = createPoll((membership) => this.#reply(membership), { nowMs: env.nowMs, everyMs: 0, onError })
+    this.#replying = new Poll((membership) => this.#reply(membership), { nowMs: env.nowMs, everyMs: 0, onError })
     env.signal.addEventListener('abort', () => this.#stopWatching())
   }
 

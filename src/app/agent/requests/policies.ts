@@ -5,7 +5,7 @@ import type { CallOptions, KubeClient } from '../../../lib/kubernetes/client.ts'
 import { isKubeError } from '../../../lib/kubernetes/errors.ts'
 import { at, listAt, textAt, texts } from '../../../lib/kubernetes/reading.ts'
 import { paths } from '../../../lib/kubernetes/resources.ts'
-import { createPoll, type Poll } from '../../../lib/time/poll.ts'
+import { Poll } from '../../../lib/time/poll.ts'
 
 /** Each has a binding of the same name. */
 export const POLICIES = [
@@ -60,6 +60,6 @@ export class PolicyCheck {
       if (isKubeError(error, 'forbidden')) log.warn({ error }, `cannot list the admission policies: ${refusalReason(error)}`)
       return RETRY_MS
     }
-    this.poll = createPoll(read, { nowMs, everyMs: EVERY_MS, onError })
+    this.poll = new Poll(read, { nowMs, everyMs: EVERY_MS, onError })
   }
 }

@@ -8,15 +8,25 @@ export type ConfigurationSource = Omit<InForce, 'configuration'>
 export const rejectionText = ({ message }: Error): string =>
   `The configuration is invalid, so this agent runs on its last valid one. Fix it and restart the agent. ${message}`
 
-/** @returns a function to call periodically */
-export function trackConfiguration({ warnings, rejection, save }: ConfigurationSource, state: () => State, log: Log): () => void {
-  if (warnings.length > 0) log.warn({ warnings }, `The configuration should be updated: ${warnings[0]}`)
-  if (rejection) log.error(rejectionText(rejection))
-  let savedFor: string | undefined
-  return () => {
-    const clusterId = state().durable.membership?.clusterId
-    if (clusterId === undefined || clusterId === savedFor) return
-    savedFor = clusterId
-    save?.(clusterId).catch((error: unknown) => log.warn({ error }, 'Cannot save a copy of the configuration'))
+export class ConfigurationTracker {
+  readonly #source: ConfigurationSource
+  readonly #state: () => State
+  readonly #log: Log
+  #savedFor: string | undefined
+
+  constructor(source: ConfigurationSource, state: () => State, log: Log) {
+    const { warnings, rejection } = source
+    this.#source = source
+    this.#state = state
+    this.#log = log
+    if (warnings.length > 0) log.warn({ warnings }, `The configuration should be updated: ${warnings[0]}`)
+    if (rejection) log.error(rejectionText(rejection))
+  }
+
+  review(): void {
+    const clusterId = this.#state().durable.membership?.clusterId
+    if (clusterId === undefined || clusterId === this.#savedFor) return
+    this.#savedFor = clusterId
+    this.#source.save?.(clusterId).catch((error: unknown) => this.#log.warn({ error }, 'Cannot save a copy of the configuration'))
   }
 }

@@ -2,23 +2,23 @@ import { expect, test } from 'vitest'
 import { fencing, first } from '../../../../test/support/protocol-states.ts'
 import { bootId, incarnation, nodeId } from '../../../consensus/protocol/ids.ts'
 import { type Durable, newDurable } from '../../../consensus/protocol/state.ts'
-import { keptStateAsJson, parseKeptState } from './store.ts'
+import { storedStateAsJson, parseStoredState } from './store.ts'
 
 const fence = fencing(first, 'b1')
 const durable = { ...newDurable(bootId('boot-1')), membership: fence }
 const written = (lists: Partial<Durable>): unknown =>
-  JSON.parse(JSON.stringify(keptStateAsJson({ incarnation: incarnation('a1-1'), durable: { ...durable, ...lists } })))
+  JSON.parse(JSON.stringify(storedStateAsJson({ incarnation: incarnation('a1-1'), durable: { ...durable, ...lists } })))
 
 test('the lists are read again as they were written', () => {
   const lists: Partial<Durable> = {
     confirmedDeaths: [{ node: nodeId('b1'), epoch: fence.epoch, by: 'ada' }],
     watchdogs: [{ node: nodeId('b1'), fence: fence.epoch, watchdogMs: 5_000, isOfFormerVotes: true }],
   }
-  expect(parseKeptState(written(lists)).durable).toMatchObject(lists)
+  expect(parseStoredState(written(lists)).durable).toMatchObject(lists)
 })
 
 test('while they are empty the file is as earlier versions wrote it', () => {
   expect(written({})).not.toHaveProperty('durable.confirmedDeaths')
   expect(written({})).not.toHaveProperty('durable.watchdogs')
-  expect(parseKeptState(written({})).durable).toEqual(durable)
+  expect(parseStoredState(written({})).durable).toEqual(durable)
 })

@@ -30,7 +30,7 @@ function checkFormat(format: unknown): void {
   throw new Error(`it is in format ${JSON.stringify(format)}, and this program reads ${SPOKEN.least} to ${SPOKEN.most}`)
 }
 
-export interface KeptState {
+export interface StoredState {
   readonly incarnation: Incarnation
   /** Undefined until a membership was learned or something was promised. */
   readonly durable: Durable | undefined
@@ -76,7 +76,7 @@ const watchdogOf = (fields: Fields): LostWatchdog => ({
 })
 
 /** @throws Error naming the field. */
-export function parseKeptState(value: unknown): KeptState {
+export function parseStoredState(value: unknown): StoredState {
   const kept = fieldsOf(value, 'the state')
   checkFormat(kept['format'])
   const own = incarnation(textField(kept, 'incarnation'))
@@ -112,7 +112,7 @@ function formatField(membership: Membership | undefined): { readonly format?: nu
 }
 
 /** Writes the agreed format, so that a rollback can read the file. Earlier versions ignore the lists. */
-export const keptStateAsJson = ({ incarnation: own, durable }: KeptState): unknown => ({
+export const storedStateAsJson = ({ incarnation: own, durable }: StoredState): unknown => ({
   ...formatField(durable?.membership),
   incarnation: own,
   durable: durable ? durableAsJson(durable) : null,
@@ -132,7 +132,7 @@ const durableAsJson = ({ confirmedDeaths, watchdogs, powerOrders, distrustedBmcs
 })
 
 export interface OpenState {
-  readonly store: DurableStore<KeptState>
+  readonly store: DurableStore<StoredState>
   readonly replicaStore: DurableStore<KeptReplicas>
   readonly kept: KeptReplicas
   /** Why the replica memory was lost. No replica is trusted until its peer has reconnected. */
@@ -143,11 +143,11 @@ export interface OpenState {
 
 /** @param onWanted called when another agent tries to open it @throws DurableError: with `corrupt` and `lost`, this node's promises are unknown. */
 export async function openState(stateDirectory: string, boot: Boot, onWanted?: () => void): Promise<OpenState> {
-  const store = await openDurableStore<KeptState>({
+  const store = await openDurableStore<StoredState>({
     directory: join(stateDirectory, 'protocol'),
     name: 'protocol',
-    parse: parseKeptState,
-    asJson: keptStateAsJson,
+    parse: parseStoredState,
+    asJson: storedStateAsJson,
     ...(onWanted && { onWanted }),
   })
   try {

@@ -9,7 +9,7 @@ import { listenOn } from '../../../lib/http/listen.ts'
 import { createKubeClient } from '../../../lib/kubernetes/client.ts'
 import { kubeconfigCredentials } from '../../../lib/kubernetes/credentials.ts'
 import { messageOf } from '../../../lib/problem.ts'
-import { createPoll } from '../../../lib/time/poll.ts'
+import { Poll } from '../../../lib/time/poll.ts'
 import { createAuthority } from '../../../lib/tls.ts'
 import { defaultKubeconfig, printLine } from '../options.ts'
 import { documentOf, POLICY } from './document.ts'
@@ -138,7 +138,7 @@ function whenLeft(end: () => void): void {
 function showEverySecond(server: PageServer, source: PageSource): () => void {
   const show = async (): Promise<void> => server.show(await source())
   const onError = (error: unknown): void => server.show(unanswered(messageOf(error)))
-  const poll = createPoll(show, { nowMs: () => performance.now(), everyMs: 0, onError })
+  const poll = new Poll(show, { nowMs: () => performance.now(), everyMs: 0, onError })
   const timer = setInterval(() => {
     if (server.hasWatchers()) poll.runIfDue()
   }, LOOK_EVERY_MS)

@@ -11,7 +11,7 @@ import { unboundPodView } from '../../../lib/kubernetes/pod.ts'
 import { textAt } from '../../../lib/kubernetes/reading.ts'
 import { paths } from '../../../lib/kubernetes/resources.ts'
 import { messageOf } from '../../../lib/problem.ts'
-import { createTurns } from '../../../lib/time/poll.ts'
+import { Semaphore } from '../../../lib/time/poll.ts'
 import { inColumns } from '../../../report/conditions/columns.ts'
 import { isWorthRetrying, type MigrationRun, retry } from './workstation.ts'
 
@@ -59,7 +59,7 @@ export class Migrations {
   readonly #results = new Map<string, Result>()
   /** Kept apart, because the result of a restarted VM is replaced by that of its new instance. */
   readonly #gone = new Set<string>()
-  readonly #inTurn = createTurns(MAX_PARALLEL_CREATES)
+  readonly #semaphore = new Semaphore(MAX_PARALLEL_CREATES)
   #stoppedBy: { readonly error: unknown } | undefined
 
   constructor(run: MigrationRun) {
@@ -147,7 +147,7 @@ export class Migrations {
   async #start(one: Followed): Promise<void> {
     const { guest, nodeSelector } = one.move
     try {
-      const created = await this.#inTurn(async () =>
+      const created = await this.#semaphore.run(async () =>
         this.#run.client.create(migrationsIn(guest.namespace), migrationManifest(guest, nodeSelector)),
       )
       one.attempt = { uid: textAt(created, 'metadata', 'uid') }
@@ -205,12 +205,12 @@ const RETRIES = 5
 
 /** The annotation goes on the VirtualMachine if there is one, because that outlives a restart. */
 export async function writeHomeNotes(run: MigrationRun, notes: readonly HomeNote[]): Promise<readonly FailedNote[]> {
-  const inTurn = createTurns(MAX_PARALLEL_WRITES)
+  const semaphore = new Semaphore(MAX_PARALLEL_WRITES)
   const write = async ({ guest, room }: HomeNote): Promise<readonly FailedNote[]> => {
     const path = (hasVm(guest) ? paths.virtualMachine : paths.virtualMachineInstance)(guest.namespace, guest.name)
     const patch = { metadata: { annotations: { [HOME_ANNOTATION]: room ?? null } } }
     try {
-      await retry(run, async () => inTurn(async () => run.client.patchMerge(path, patch)), { retries: RETRIES })
+      await retry(run, async () => semaphore.run(async () => run.client.patchMerge(path, patch)), { retries: RETRIES })
       return []
     } catch (error) {
       return isKubeError(error, 'not-found') ? [] : [{ guest, room, reason: messageOf(error).replace(/^PATCH \S+: /, '') }]

@@ -7,9 +7,9 @@ import type { Log } from '../../../lib/observe/log.ts'
 import { messageOf } from '../../../lib/problem.ts'
 import type { Configuration } from '../../config/schema.ts'
 import { createCommand, type Instance } from '../instance.ts'
-import { createPostgres } from '../postgres.ts'
-import { type Datastore, type DatastoreOptions, runDatastore } from './run-datastore.ts'
-import { parseKeptDatastore } from './store.ts'
+import { Postgres } from '../postgres.ts'
+import { Datastore, type DatastoreOptions } from './run-datastore.ts'
+import { parseStoredDatastore } from './store.ts'
 
 export type { Datastore }
 
@@ -29,19 +29,20 @@ export function createDatastore({ configuration, instance, ...options }: Configu
   const hostReportFile = join(stateDirectory, 'datastore.host')
   const configured =
     datastore.kind === 'postgres'
-      ? createPostgres({ connectionFile: datastore.connectionFile, otherName, timeoutMs: CALL_TIMEOUT_MS, hostReportFile })
+      ? new Postgres({ connectionFile: datastore.connectionFile, otherName, timeoutMs: CALL_TIMEOUT_MS, hostReportFile })
       : createCommand({ program: datastore.program, timeoutMs: CALL_TIMEOUT_MS })
   const directory = join(stateDirectory, 'datastore')
-  return runDatastore({
+  const rebuilder = new StandbyRebuilder(datastore.onOld, options.nowMs, options.log)
+  return new Datastore({
     ...options,
     instance: instance ?? configured,
     other: nodeId(other),
     lookEveryMs: datastore.lookEveryMs,
     mayGiveUpMs: datastore.mayGiveUpMs,
     isDryRun,
-    openStore: () => openDurableStore({ directory, name: 'datastore', parse: parseKeptDatastore, isReplaceable: true }),
+    openStore: () => openDurableStore({ directory, name: 'datastore', parse: parseStoredDatastore, isReplaceable: true }),
     onPromotion: () => runConfigured('onPromotion', datastore.onPromotion, CALL_TIMEOUT_MS, options.log),
-    makeAnew: createMakingAnew(datastore.onOld, options.nowMs, options.log),
+    rebuild: () => rebuilder.start(),
   })
 }
 
@@ -63,14 +64,24 @@ async function runConfigured(field: string, [program, ...args]: readonly string[
 }
 
 /** Runs one rebuild at a time, with a pause between attempts. */
-function createMakingAnew(onOld: readonly string[], nowMs: () => number, log: Log): () => void {
-  let notBeforeMs = -Infinity
-  return () => {
-    if (onOld.length === 0 || nowMs() < notBeforeMs) return
-    notBeforeMs = Infinity
-    log.warn('datastore: onOld rebuilds the local instance as a standby')
-    void runConfigured('onOld', onOld, MAX_COPY_MS, log).finally(() => {
-      notBeforeMs = nowMs() + RETRY_AFTER_MS
+class StandbyRebuilder {
+  readonly #onOld: readonly string[]
+  readonly #nowMs: () => number
+  readonly #log: Log
+  #notBeforeMs = -Infinity
+
+  constructor(onOld: readonly string[], nowMs: () => number, log: Log) {
+    this.#onOld = onOld
+    this.#nowMs = nowMs
+    this.#log = log
+  }
+
+  start(): void {
+    if (this.#onOld.length === 0 || this.#nowMs() < this.#notBeforeMs) return
+    this.#notBeforeMs = Infinity
+    this.#log.warn('datastore: onOld rebuilds the local instance as a standby')
+    void runConfigured('onOld', this.#onOld, MAX_COPY_MS, this.#log).finally(() => {
+      this.#notBeforeMs = this.#nowMs() + RETRY_AFTER_MS
     })
   }
 }

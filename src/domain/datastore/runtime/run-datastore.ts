@@ -6,9 +6,9 @@ import { hasPermit, waitsForApiAlone } from '../../../consensus/protocol/running
 import { proofTimesOf, type State } from '../../../consensus/protocol/state.ts'
 import type { DatastoreStatement } from '../../../consensus/wire/statements.ts'
 import type { Received } from '../../../consensus/wire/transport.ts'
-import type { Log } from '../../../lib/observe/log.ts'
 import type { Metrics } from '../../../lib/observe/metrics.ts'
 import { messageOf } from '../../../lib/problem.ts'
+import type { Env } from '../../env.ts'
 import { type Action, type Instance, type InstanceReading, NotRunning } from '../instance.ts'
 import {
   afterStatement,
@@ -17,13 +17,13 @@ import {
   isWithdrawn,
   type LockedSince,
   lockedSince,
+  LostWalDetector,
   noteSent,
   type OtherStatement,
   type ReadinessProblem,
   readinessProblems,
   readinessStatement,
   type Sent,
-  watchForLostWal,
 } from '../statements.ts'
 import {
   countedOnUntilMs,
@@ -31,19 +31,19 @@ import {
   isReleaseAsked,
   isSecured,
   isStarting,
-  type KeptDatastore,
+  type StoredDatastore,
   newMemory,
   securedUntilMs,
   type TakeoverFacts,
   takeoverStep,
   type TakeoverStep,
 } from '../takeover.ts'
-import { createMemories, type DatastoreMemory, type OpenStore } from './store.ts'
-import { createVoting, replyToApproval, replyToRelease, type TakeoverReply, type Voting } from './voting.ts'
+import { DatastoreMemory, type OpenStore } from './store.ts'
+import { replyToApproval, replyToExcuse, replyToRelease, type TakeoverReply, type VoteFacts, voteWait } from './voting.ts'
 
 type DatastoreMetrics = Pick<Metrics, 'datastoreActions' | 'datastoreWaiting' | 'datastorePrimary' | 'datastoreInSync'>
 
-export interface DatastoreOptions {
+export interface DatastoreOptions extends Pick<Env, 'nowMs' | 'state' | 'log'> {
   readonly instance: Instance
   /** The node with the other instance. */
   readonly other: NodeId
@@ -54,11 +54,8 @@ export interface DatastoreOptions {
   /** Called after this agent has promoted the instance. It never rejects. */
   readonly onPromotion: () => Promise<void>
   /** Starts to rebuild the instance as a standby, unless that is under way. */
-  readonly makeAnew: () => void
-  readonly nowMs: () => number
-  readonly state: () => State
+  readonly rebuild: () => void
   readonly send: (to: NodeId, message: DatastoreStatement) => void
-  readonly log: Log
   readonly metrics: DatastoreMetrics
   /** Random, so that acknowledgements to an earlier agent process are not mistaken for current ones. */
   readonly firstSequence: number
@@ -67,27 +64,6 @@ export interface DatastoreOptions {
 interface Decision {
   readonly facts: TakeoverFacts | undefined
   readonly step: TakeoverStep
-}
-
-export interface Datastore {
-  readonly onStatement: (received: Omit<Received, 'message'>, statement: DatastoreStatement) => void
-  /** Reads the instance if a read is due. */
-  readonly review: () => void
-  /** Reads the instance immediately. */
-  readonly onLearned: (membership: Membership) => void
-  readonly status: () => DatastoreStatus
-  /** The latest step, and the facts from which it followed. */
-  readonly decision: () => Decision
-  /** For a node that consented to its fence: whether its instance is no longer needed. */
-  readonly isHandedOver: () => boolean
-  /** Until when the state of the instance allows a node without a permit to pet its watchdog. */
-  readonly securedUntilMs: () => number
-  /** An operator accepts the loss of writes for the current fence. */
-  readonly useDatastore: (by: string) => TakeoverReply
-  /** Allows or forbids writes without the other instance. */
-  readonly releaseDatastore: (isOn: boolean, by: string) => TakeoverReply
-  readonly voting: Pick<Voting, 'wait'>
-  readonly stop: () => Promise<void>
 }
 
 /** A slower answer may already be out of date. */
@@ -105,7 +81,7 @@ interface LastRead {
   /** The statement that was sent for this read. */
   readonly statement: DatastoreStatement | undefined
   /** The stored state at the time of this read. */
-  readonly kept: KeptDatastore
+  readonly stored: StoredDatastore
 }
 
 const NOT_READ: LastRead = {
@@ -114,78 +90,193 @@ const NOT_READ: LastRead = {
   isDown: false,
   problem: 'it has not been read yet',
   statement: undefined,
-  kept: newMemory(0),
+  stored: newMemory(0),
 }
 
-export function runDatastore(options: DatastoreOptions): Datastore {
-  const { instance, other, lookEveryMs, mayGiveUpMs, isDryRun, nowMs, state, log, metrics } = options
-  const self = state().self.node
-  const memories = createMemories(options.openStore, log)
-  const mustRebuild = watchForLostWal()
+export class Datastore {
+  readonly #options: DatastoreOptions
+  readonly #self: NodeId
+  readonly #lostWal = new LostWalDetector()
   /** The last statements to the other node. */
-  const sent: Sent = new Map()
-  const stopping = new AbortController()
+  readonly #sent: Sent = new Map()
+  readonly #stopping = new AbortController()
   /** The stored membership. Nothing is done for a fence that a crash could lose. */
-  let { membership } = state().durable
-  let heard: OtherStatement | undefined
-  let last = NOT_READ
-  let facts: TakeoverFacts | undefined
-  let step: TakeoverStep = { kind: 'none' }
+  #membership: Membership | undefined
+  #opening: Promise<DatastoreMemory> | undefined
+  #excusedFence: number | undefined
+  #heard: OtherStatement | undefined
+  #last = NOT_READ
+  #facts: TakeoverFacts | undefined
+  #step: TakeoverStep = { kind: 'none' }
   /** The last action that succeeded. */
-  let lastAction: Action | undefined
-  let since: LockedSince
-  let sequence = options.firstSequence
-  let weakness = ''
-  let followedAtMs = -Infinity
-  let securedAtMs = -Infinity
-  let isPromoting = false
-  let isRunning = false
-  let isRoundWanted = false
+  #lastAction: Action | undefined
+  #since: LockedSince
+  #sequence: number
+  #weakness = ''
+  #followedAtMs = -Infinity
+  #securedAtMs = -Infinity
+  #isPromoting = false
+  #isRunning = false
+  #isRoundWanted = false
 
-  const isInSync = (): boolean => isVouchedFor(last, heard, self, nowMs())
-  const voting = createVoting(
-    () => membership && { membership, self, other, reading: last.reading, heard, kept: last.kept, nowMs: nowMs() },
-  )
+  constructor(options: DatastoreOptions) {
+    this.#options = options
+    this.#self = options.state().self.node
+    this.#membership = options.state().durable.membership
+    this.#sequence = options.firstSequence
+  }
+
+  onStatement({ from, incarnation, life, atMs }: Omit<Received, 'message'>, statement: DatastoreStatement): void {
+    const isOther =
+      from === this.#options.other && this.#membership && memberOf(this.#membership, this.#options.other)?.incarnation === incarnation
+    if (isOther === true) this.#heard = afterStatement(this.#heard, statement, life, atMs)
+  }
+
+  /** Reads the instance if a read is due. */
+  review(): void {
+    if (this.#options.nowMs() - this.#last.beganAtMs >= this.#options.lookEveryMs) this.#run()
+  }
+
+  /** Reads the instance immediately. */
+  onLearned(learned: Membership): void {
+    this.#membership = learned
+    this.#run()
+  }
+
+  status(): DatastoreStatus {
+    return datastoreStatus(this.#options.other, this.#last, {
+      isInSync: this.#isInSync(),
+      facts: this.#facts,
+      step: this.#step,
+      whyNoVote: this.voteWait(),
+    })
+  }
+
+  /** The latest step, and the facts from which it followed. */
+  decision(): Decision {
+    return { facts: this.#facts, step: this.#step }
+  }
+
+  /** Why this node may not vote yet, or undefined. */
+  voteWait(): string | undefined {
+    const now = this.#voteFacts()
+    return now && voteWait(now)
+  }
+
+  /** Until when the state of the instance allows a node without a permit to pet its watchdog. */
+  securedUntilMs(): number {
+    const { mayGiveUpMs, state, lookEveryMs } = this.#options
+    return mayGiveUpMs > 0 ? securedUntilMs(state(), { securedAtMs: this.#securedAtMs, lookEveryMs }) : Infinity
+  }
+
+  /** For a node that consented to its fence: whether its instance is no longer needed. */
+  isHandedOver(): boolean {
+    return this.#last.reading?.role !== 'primary' || this.#heard?.statement.role === 'primary'
+  }
+
+  /** An operator accepts the loss of writes for the current fence. */
+  useDatastore(by: string): TakeoverReply {
+    const reply = this.#excuseVote(by) ?? replyToApproval(this.#step, this.#facts, by)
+    if (reply.isAccepted && reply.approvedFence !== undefined) void this.#remember({ approvedFence: reply.approvedFence })
+    return reply
+  }
+
+  /** Allows or forbids writes without the other instance. */
+  releaseDatastore(isOn: boolean, by: string): TakeoverReply {
+    const reply = replyToRelease(this.#facts, isOn, by)
+    if (reply.isAccepted && this.#facts) void this.#remember({ releaseAskedIn: isOn ? this.#facts.membership.epoch : -1 })
+    return reply
+  }
+
+  async stop(): Promise<void> {
+    this.#stopping.abort()
+    await (await this.#opening)?.close()
+  }
+
+  #isInSync(): boolean {
+    return isVouchedFor(this.#last, this.#heard, this.#self, this.#options.nowMs())
+  }
+
+  #voteFacts(): VoteFacts | undefined {
+    return (
+      this.#membership && {
+        membership: this.#membership,
+        self: this.#self,
+        other: this.#options.other,
+        reading: this.#last.reading,
+        heard: this.#heard,
+        stored: this.#last.stored,
+        excusedFence: this.#excusedFence,
+        nowMs: this.#options.nowMs(),
+      }
+    )
+  }
+
+  #excuseVote(by: string): TakeoverReply | undefined {
+    const now = this.#voteFacts()
+    const reply = now && replyToExcuse(now, by)
+    if (now && reply?.isAccepted === true) this.#excusedFence = memberOf(now.membership, this.#self)?.lastFence
+    return reply
+  }
+
+  /** Opens the store once. After a failure, the next call tries again. */
+  async #openMemory(epoch: number): Promise<DatastoreMemory> {
+    this.#opening ??= this.#options.openStore().then((store) => new DatastoreMemory(store, epoch, this.#options.log))
+    try {
+      return await this.#opening
+    } catch (error) {
+      this.#opening = undefined
+      throw error
+    }
+  }
 
   /** Reads the instance, and sends a statement about it to the other node. */
-  const read = async (decidedOn: Membership, kept: KeptDatastore): Promise<LastRead> => {
+  async #read(decidedOn: Membership, stored: StoredDatastore): Promise<LastRead> {
+    const { nowMs, instance, other, log, mayGiveUpMs, isDryRun, send } = this.#options
     // The statement may only answer what was heard before the read began.
-    const answered = heard
+    const answered = this.#heard
     const beganAtMs = nowMs()
     const [answer] = await Promise.allSettled([instance.read()])
     const isFresh = nowMs() - beganAtMs <= FRESH_MS
     const reading = answer.status === 'fulfilled' && isFresh ? answer.value : undefined
     const problem = answer.status === 'rejected' ? messageOf(answer.reason) : isFresh ? '' : 'it took too long to answer'
-    const pair = { membership: decidedOn, self, other, kept, lastAction }
-    since = reading && lockedSince(since, reading, pair)
-    if (reading?.role === 'primary' && reading.weakness !== weakness) {
-      weakness = reading.weakness
-      if (weakness === '') log.info('datastore: the standby has every acknowledged write')
-      else log.warn(`datastore: the standby may lack writes: ${weakness}`)
+    const pair = { membership: decidedOn, self: this.#self, other, stored, lastAction: this.#lastAction }
+    this.#since = reading && lockedSince(this.#since, reading, pair)
+    if (reading?.role === 'primary' && reading.weakness !== this.#weakness) {
+      this.#weakness = reading.weakness
+      if (this.#weakness === '') log.info('datastore: the standby has every acknowledged write')
+      else log.warn(`datastore: the standby may lack writes: ${this.#weakness}`)
     }
-    sequence += 1
-    const statement = datastoreStatement(reading, since, { ...pair, sequence, isSecuring: mayGiveUpMs > 0 && !isDryRun, heard: answered })
-    noteSent(sent, statement, nowMs())
-    options.send(other, { ...statement, ...readinessStatement(reading, answered?.statement) })
-    return { beganAtMs, reading, isDown: answer.status === 'rejected' && answer.reason instanceof NotRunning, problem, statement, kept }
+    this.#sequence += 1
+    const statement = datastoreStatement(reading, this.#since, {
+      ...pair,
+      sequence: this.#sequence,
+      isSecuring: mayGiveUpMs > 0 && !isDryRun,
+      heard: answered,
+    })
+    noteSent(this.#sent, statement, nowMs())
+    send(other, { ...statement, ...readinessStatement(reading, answered?.statement) })
+    return { beganAtMs, reading, isDown: answer.status === 'rejected' && answer.reason instanceof NotRunning, problem, statement, stored }
   }
 
-  const mayAct = (isPermitNeeded: boolean, decidedOn: Membership): boolean => {
+  #mayAct(isPermitNeeded: boolean, decidedOn: Membership): boolean {
+    const { state, isDryRun, nowMs } = this.#options
     const now = state()
     if (isDryRun || now.process.broken || now.durable.membership !== decidedOn) return false
     return !isPermitNeeded || hasPermit(now, nowMs()) || waitsForApiAlone(now, nowMs())
   }
 
   /** @returns whether the action succeeded */
-  const act = async ({ action, why, isPermitNeeded }: Extract<TakeoverStep, { kind: 'act' }>, decidedOn: Membership): Promise<boolean> => {
-    if (!mayAct(isPermitNeeded, decidedOn)) return false
+  async #act({ action, why, isPermitNeeded }: Extract<TakeoverStep, { kind: 'act' }>, decidedOn: Membership): Promise<boolean> {
+    const { log, instance, metrics } = this.#options
+    if (!this.#mayAct(isPermitNeeded, decidedOn)) return false
     log.warn({ action }, `datastore: ${action}: ${why}`)
     try {
       // An action that fails may still have taken effect.
-      lastAction = undefined
-      isPromoting ||= action === 'promote'
-      await instance.act(action, () => mayAct(isPermitNeeded, decidedOn))
-      lastAction = action
+      this.#lastAction = undefined
+      this.#isPromoting ||= action === 'promote'
+      await instance.act(action, () => this.#mayAct(isPermitNeeded, decidedOn))
+      this.#lastAction = action
       metrics.datastoreActions.inc({ action, outcome: 'ok' })
       return true
     } catch (error) {
@@ -196,34 +287,40 @@ export function runDatastore(options: DatastoreOptions): Datastore {
   }
 
   /** Reads, plans and performs one step. @returns whether another round must follow immediately */
-  const round = async (): Promise<boolean> => {
-    if (!membership) return false
-    const memory = await memories.open(membership.epoch)
-    const decidedOn = membership
-    last = await read(decidedOn, memory.current())
-    const { reading, beganAtMs } = last
+  async #round(): Promise<boolean> {
+    const { metrics, nowMs, state, other, mayGiveUpMs, log, onPromotion, rebuild } = this.#options
+    if (!this.#membership) return false
+    const memory = await this.#openMemory(this.#membership.epoch)
+    const decidedOn = this.#membership
+    this.#last = await this.#read(decidedOn, memory.current())
+    const { reading, beganAtMs } = this.#last
     metrics.datastorePrimary.set(reading?.role === 'primary' ? 1 : 0)
-    metrics.datastoreInSync.set(isInSync() ? 1 : 0)
-    if (last.isDown) securedAtMs = beganAtMs
+    metrics.datastoreInSync.set(this.#isInSync() ? 1 : 0)
+    if (this.#last.isDown) this.#securedAtMs = beganAtMs
     if (!reading) return false
-    if (reading.isFollowing) followedAtMs = nowMs()
-    const nodes = nodesNow(state(), { other, lastAction, mayGiveUpMs, sent, followedAtMs, heard }, nowMs())
-    facts = { ...nodes, membership: decidedOn, reading, kept: memory.current() }
-    if (isSecured(facts)) securedAtMs = beganAtMs
+    if (reading.isFollowing) this.#followedAtMs = nowMs()
+    const nodes = nodesNow(
+      state(),
+      { other, lastAction: this.#lastAction, mayGiveUpMs, sent: this.#sent, followedAtMs: this.#followedAtMs, heard: this.#heard },
+      nowMs(),
+    )
+    this.#facts = { ...nodes, membership: decidedOn, reading, stored: memory.current() }
+    if (isSecured(this.#facts)) this.#securedAtMs = beganAtMs
     // Without a permit, the other node may not have learned of this node's un-fence yet.
-    if (hasPermit(state(), nowMs())) facts = await rememberNewest(facts, memory)
-    const before = step
-    step = takeoverStep(facts)
+    if (hasPermit(state(), nowMs())) this.#facts = await rememberNewest(this.#facts, memory)
+    const before = this.#step
+    const step = takeoverStep(this.#facts)
+    this.#step = step
     metrics.datastoreWaiting.set(step.kind === 'wait' ? 1 : 0)
     if (step.kind === 'wait' && before.kind !== 'wait') log.error({ next: step.next }, step.reason)
 
     // A promotion may complete after the call for it has failed.
-    if (isPromoting && reading.role === 'primary') {
-      isPromoting = false
-      await options.onPromotion()
+    if (this.#isPromoting && reading.role === 'primary') {
+      this.#isPromoting = false
+      await onPromotion()
     }
-    if (mustRebuild(facts) && mayAct(false, decidedOn)) options.makeAnew()
-    if (step.kind === 'act') return act(step, decidedOn)
+    if (this.#lostWal.mustRebuild(this.#facts) && this.#mayAct(false, decidedOn)) rebuild()
+    if (step.kind === 'act') return this.#act(step, decidedOn)
     if (step.kind === 'settled') {
       await memory.change({ settledFence: step.fence })
       log.info(`datastore: ${step.why}`)
@@ -233,59 +330,35 @@ export function runDatastore(options: DatastoreOptions): Datastore {
       await memory.change({ releasedFence: step.fence })
       log.warn({ fence: step.fence }, 'datastore: the local instance now accepts writes without a standby')
     }
-    if (step.kind === 'wait' && step.mayBeMadeAnew === true && mayAct(false, decidedOn)) options.makeAnew()
+    if (step.kind === 'wait' && step.mayBeMadeAnew === true && this.#mayAct(false, decidedOn)) rebuild()
     return false
   }
 
-  const runRounds = async (): Promise<void> => {
-    for (let rounds = 0; rounds < MAX_ROUNDS && !stopping.signal.aborted; rounds++) {
-      isRoundWanted = false
-      if (!(await round()) && !isRoundWanted) return
+  async #runRounds(): Promise<void> {
+    for (let rounds = 0; rounds < MAX_ROUNDS && !this.#stopping.signal.aborted; rounds++) {
+      this.#isRoundWanted = false
+      if (!(await this.#round()) && !this.#isRoundWanted) return
     }
   }
-  /** Rounds never overlap. A call during a round causes another one. */
-  const run = (): void => {
-    isRoundWanted = true
-    if (isRunning) return
-    isRunning = true
-    runRounds()
-      .catch((error: unknown) => log.error({ error }, 'datastore: the state could not be saved, so no action is taken'))
-      .finally(() => (isRunning = false))
-  }
-  /** An operator's decision is stored, and takes effect in the next round. */
-  const remember = (change: Partial<KeptDatastore>): void => void memories.change(change).then(run, () => {})
 
-  return {
-    onStatement: ({ from, incarnation, life, atMs }, statement) => {
-      const isOther = from === other && membership && memberOf(membership, other)?.incarnation === incarnation
-      if (isOther === true) heard = afterStatement(heard, statement, life, atMs)
-    },
-    review: () => {
-      if (nowMs() - last.beganAtMs >= lookEveryMs) run()
-    },
-    onLearned: (learned) => {
-      membership = learned
-      run()
-    },
-    status: () => datastoreStatus(other, last, { isInSync: isInSync(), facts, step, voteWait: voting.wait() }),
-    decision: () => ({ facts, step }),
-    voting,
-    securedUntilMs: () => (mayGiveUpMs > 0 ? securedUntilMs(state(), { securedAtMs, lookEveryMs }) : Infinity),
-    isHandedOver: () => last.reading?.role !== 'primary' || heard?.statement.role === 'primary',
-    useDatastore: (by) => {
-      const reply = voting.excuse(by) ?? replyToApproval(step, facts, by)
-      if (reply.isAccepted && reply.approvedFence !== undefined) remember({ approvedFence: reply.approvedFence })
-      return reply
-    },
-    releaseDatastore: (isOn, by) => {
-      const reply = replyToRelease(facts, isOn, by)
-      if (reply.isAccepted && facts) remember({ releaseAskedIn: isOn ? facts.membership.epoch : -1 })
-      return reply
-    },
-    stop: async () => {
-      stopping.abort()
-      await memories.close()
-    },
+  /** Rounds never overlap. A call during a round causes another one. */
+  #run(): void {
+    this.#isRoundWanted = true
+    if (this.#isRunning) return
+    this.#isRunning = true
+    this.#runRounds()
+      .catch((error: unknown) => this.#options.log.error({ error }, 'datastore: the state could not be saved, so no action is taken'))
+      .finally(() => (this.#isRunning = false))
+  }
+
+  /** An operator's decision is stored, and takes effect in the next round. */
+  async #remember(change: Partial<StoredDatastore>): Promise<void> {
+    try {
+      await (await this.#opening)?.change(change)
+    } catch {
+      return
+    }
+    this.#run()
   }
 }
 
@@ -295,9 +368,9 @@ const isVouchedFor = ({ statement }: LastRead, heard: OtherStatement | undefined
 
 async function rememberNewest(facts: TakeoverFacts, memory: DatastoreMemory): Promise<TakeoverFacts> {
   const { epoch } = facts.membership
-  if (!isNewest(facts) || facts.kept.newestEpoch >= epoch) return facts
+  if (!isNewest(facts) || facts.stored.newestEpoch >= epoch) return facts
   await memory.change({ newestEpoch: epoch })
-  return { ...facts, kept: memory.current() }
+  return { ...facts, stored: memory.current() }
 }
 
 /** The facts about the two nodes, apart from their instances. */
@@ -312,7 +385,7 @@ function nodesNow(
     heard,
   }: Pick<TakeoverFacts, 'other' | 'lastAction' | 'mayGiveUpMs' | 'heard'> & { readonly sent: Sent; readonly followedAtMs: number },
   nowMs: number,
-): Omit<TakeoverFacts, 'membership' | 'reading' | 'kept'> {
+): Omit<TakeoverFacts, 'membership' | 'reading' | 'stored'> {
   const proof = nodeProof(state, other, nowMs)
   const heardAtMs = state.process.contacts.get(other)?.heardAtMs ?? -Infinity
   // A node that is known to have killed its workloads may still run its datastore.
@@ -365,13 +438,13 @@ interface Findings {
   readonly isInSync: boolean
   readonly facts: TakeoverFacts | undefined
   readonly step: TakeoverStep
-  readonly voteWait: string | undefined
+  readonly whyNoVote: string | undefined
 }
 
 function datastoreStatus(
   other: string,
   { reading, problem }: { readonly reading: InstanceReading | undefined; readonly problem: string },
-  { isInSync, facts, step, voteWait }: Findings,
+  { isInSync, facts, step, whyNoVote }: Findings,
 ): DatastoreStatus {
   const { role = 'unknown', isReleased = false, isClosed = false, otherTools = [] } = reading ?? {}
   const weakness = facts && isReleaseAsked(facts) ? (reading?.isWaiting === true ? TO_RELEASE : RELEASED) : (reading?.weakness ?? '')
@@ -385,7 +458,7 @@ function datastoreStatus(
     isClosed,
     otherTools,
     waits: step.kind === 'wait' ? { reason: step.reason, next: step.next } : null,
-    voteWait: voteWait ?? null,
+    voteWait: whyNoVote ?? null,
     ...(reading && facts && { unmet: readinessProblems(facts) }),
   }
 }

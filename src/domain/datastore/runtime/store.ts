@@ -2,19 +2,12 @@
 import type { DurableStore } from '../../../lib/disk/durable-store.ts'
 import { fieldsOf, wholeField } from '../../../lib/disk/state-file.ts'
 import type { Log } from '../../../lib/observe/log.ts'
-import { type KeptDatastore, newMemory } from '../takeover.ts'
+import { type StoredDatastore, newMemory } from '../takeover.ts'
 
-export type OpenStore = () => Promise<DurableStore<KeptDatastore>>
-
-export interface DatastoreMemory {
-  readonly current: () => KeptDatastore
-  /** Resolves when it is on disk; rejects when it cannot be written, and then nothing has changed. */
-  readonly change: (change: Partial<KeptDatastore>) => Promise<void>
-  readonly close: () => Promise<void>
-}
+export type OpenStore = () => Promise<DurableStore<StoredDatastore>>
 
 /** @throws Error naming the field. */
-export function parseKeptDatastore(value: unknown): KeptDatastore {
+export function parseStoredDatastore(value: unknown): StoredDatastore {
   const fields = fieldsOf(value, 'datastore')
   return {
     sinceEpoch: wholeField(fields, 'sinceEpoch'),
@@ -27,50 +20,40 @@ export function parseKeptDatastore(value: unknown): KeptDatastore {
   }
 }
 
-/**
- * An unreadable file is discarded, which leaves its decisions to an operator. @param epoch the present one. A new memory counts all earlier
- * fences as taken over.
- */
-async function openMemory(openStore: OpenStore, epoch: number, log: Log): Promise<DatastoreMemory> {
-  const store = await openStore()
-  if (store.loaded.kind === 'damaged')
-    log.error({ error: store.loaded.error }, 'the datastore’s state file cannot be read, so a takeover may need an operator')
-  let kept = store.loaded.kind === 'value' ? store.loaded.value : newMemory(epoch)
-  let last: Promise<void> = Promise.resolve()
-  const save = async (change: Partial<KeptDatastore>): Promise<void> => {
-    const next = { ...kept, ...change }
-    await store.save(next)
-    kept = next
+export class DatastoreMemory {
+  readonly #store: DurableStore<StoredDatastore>
+  #stored: StoredDatastore
+  #last: Promise<void> = Promise.resolve()
+
+  /**
+   * An unreadable file is discarded, which leaves its decisions to an operator. @param epoch the present one. A new memory counts all earlier
+   * fences as taken over.
+   */
+  constructor(store: DurableStore<StoredDatastore>, epoch: number, log: Log) {
+    if (store.loaded.kind === 'damaged')
+      log.error({ error: store.loaded.error }, 'the datastore’s state file cannot be read, so a takeover may need an operator')
+    this.#store = store
+    this.#stored = store.loaded.kind === 'value' ? store.loaded.value : newMemory(epoch)
   }
-  return {
-    current: () => kept,
+
+  current(): StoredDatastore {
+    return this.#stored
+  }
+
+  /** Resolves when it is on disk; rejects when it cannot be written, and then nothing has changed. */
+  change(change: Partial<StoredDatastore>): Promise<void> {
     // Changes are serialized, so that none overwrites another.
-    change: (change) => (last = last.catch(() => {}).then(async () => save(change))),
-    close: async () => store.close(),
+    this.#last = this.#last.catch(() => {}).then(async () => this.#save(change))
+    return this.#last
   }
-}
 
-export interface DatastoreMemories {
-  /** Opens the store once. After a failure, the next call tries again. */
-  readonly open: (epoch: number) => Promise<DatastoreMemory>
-  /** Does nothing before `open`. */
-  readonly change: DatastoreMemory['change']
-  readonly close: () => Promise<void>
-}
+  async close(): Promise<void> {
+    await this.#store.close()
+  }
 
-export function createMemories(openStore: OpenStore, log: Log): DatastoreMemories {
-  let opening: Promise<DatastoreMemory> | undefined
-  return {
-    open: async (epoch) => {
-      opening ??= openMemory(openStore, epoch, log)
-      try {
-        return await opening
-      } catch (error) {
-        opening = undefined
-        throw error
-      }
-    },
-    change: async (change) => (await opening)?.change(change),
-    close: async () => (await opening)?.close(),
+  async #save(change: Partial<StoredDatastore>): Promise<void> {
+    const next = { ...this.#stored, ...change }
+    await this.#store.save(next)
+    this.#stored = next
   }
 }

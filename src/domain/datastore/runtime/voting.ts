@@ -1,4 +1,4 @@
-/** Holds this node's vote for the datastore, unless an operator overrides that. Adapter shell. */
+/** Holds this node's vote for the datastore, unless an operator overrides that. Pure. */
 import { isHeard } from '../../../consensus/protocol/contact.ts'
 import type { NodeId } from '../../../consensus/protocol/ids.ts'
 import { type Member, memberOf } from '../../../consensus/protocol/membership.ts'
@@ -9,41 +9,18 @@ import type { InstanceReading } from '../instance.ts'
 import { forbiddingPrecondition, lacksWal } from '../preconditions.ts'
 import { isCaughtUp, isOld, isSinceFence, lossOf, OLDEST_STATEMENT_MS, type TakeoverFacts, type TakeoverStep } from '../takeover.ts'
 
-export interface Voting {
-  /** Why this node may not vote yet, or undefined. */
-  readonly wait: () => string | undefined
-  /** Returns undefined if the vote is not delayed. */
-  readonly excuse: (by: string) => TakeoverReply | undefined
-}
-
-export function createVoting(factsNow: () => Omit<VoteFacts, 'excusedFence'> | undefined): Voting {
-  let excusedFence: number | undefined
-  const wait = (): string | undefined => {
-    const facts = factsNow()
-    return facts && voteWait({ ...facts, excusedFence })
-  }
-  return {
-    wait,
-    excuse: (by) => {
-      const facts = factsNow()
-      const own = facts && memberOf(facts.membership, facts.self)
-      const reason = wait()
-      if (!own || reason === undefined) return undefined
-      if (by.trim() === '') return { isAccepted: false, reason: 'give your name with --by NAME' }
-      excusedFence = own.lastFence
-      const text = `${by} allowed ${facts.self} to vote as soon as its replicas are in sync, although ${reason}. If ${facts.other} is lost while that is the case, the datastore waits for an operator`
-      return { isAccepted: true, nodes: [], text, approvedFence: undefined }
-    },
-  }
+/** Answers `use-datastore` while the vote is delayed, and returns undefined otherwise. */
+export function replyToExcuse(facts: VoteFacts, by: string): TakeoverReply | undefined {
+  const reason = voteWait(facts)
+  if (reason === undefined) return undefined
+  if (by.trim() === '') return { isAccepted: false, reason: 'give your name with --by NAME' }
+  const text = `${by} allowed ${facts.self} to vote as soon as its replicas are in sync, although ${reason}. If ${facts.other} is lost while that is the case, the datastore waits for an operator`
+  return { isAccepted: true, nodes: [], text, approvedFence: undefined }
 }
 
 /** The nodes with its instances. */
 export const instanceNodesOf = ({ datastore }: Pick<Configuration, 'datastore'>): readonly string[] =>
   datastore.kind === 'none' ? [] : Object.keys(datastore.instances)
-
-/** @param own of this node; undefined where it has no instance */
-export const mayVote = (own: Pick<Voting, 'wait'> | undefined, instanceNodes: readonly string[], state: State, nowMs: number): boolean =>
-  own?.wait() === undefined && !waitsForInstanceNode(state, instanceNodes, nowMs)
 
 // Answers operator requests about the local datastore instance. Pure.
 
@@ -90,7 +67,7 @@ export function replyToRelease(facts: TakeoverFacts | undefined, isOn: boolean, 
 
 // Whether the room with an instance of the datastore may win (docs/protocol/datastore.md, "The vote of a room that is back"). Pure.
 
-export interface VoteFacts extends Pick<TakeoverFacts, 'membership' | 'self' | 'other' | 'heard' | 'kept' | 'nowMs'> {
+export interface VoteFacts extends Pick<TakeoverFacts, 'membership' | 'self' | 'other' | 'heard' | 'stored' | 'nowMs'> {
   /** Undefined if the instance does not answer or has not been read yet. */
   readonly reading: InstanceReading | undefined
   /** The fence for which an operator allowed this node to vote anyway, if any. */

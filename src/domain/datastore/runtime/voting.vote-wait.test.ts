@@ -51,13 +51,13 @@ const wait = (change: Partial<VoteFacts> = {}): string | undefined =>
     other: a1,
     reading: standby,
     heard: stated(),
-    kept: newMemory(0),
+    stored: newMemory(0),
     excusedFence: undefined,
     nowMs: AT_MS,
     ...change,
   })
 
-test('a standby that is back may win when its primary says that it has every write, and not before', () => {
+test('a returning standby may vote only once its primary confirms that it has every write', () => {
   expect(wait()).toBeUndefined()
   expect(wait({ heard: stated({ vouchesFor: null }) })).toContain('has not yet confirmed')
   expect(wait({ heard: stated({ epoch: first.epoch }) })).toContain('has not yet confirmed')
@@ -67,7 +67,7 @@ test('a standby that is back may win when its primary says that it has every wri
   expect(wait({ reading: undefined })).toContain('does not answer')
 })
 
-test('where it replicates asynchronously nobody vouches, and it is enough that the standby follows closely', () => {
+test('with asynchronous replication, a standby may vote once it follows closely', () => {
   const asynchronous = { ...standby, isWaiting: false }
   const heard = stated({ vouchesFor: null })
   expect(wait({ reading: asynchronous, heard })).toBeUndefined()
@@ -77,7 +77,7 @@ test('where it replicates asynchronously nobody vouches, and it is enough that t
   expect(wait({ reading: { ...asynchronous, isReleased: true }, heard })).toContain('has not yet confirmed')
 })
 
-test('a primary may win unless the other instance went on without it', () => {
+test('a primary may vote unless the other instance has taken over', () => {
   const primary: InstanceReading = { ...standby, role: 'primary', isFollowing: false }
   expect(wait({ reading: primary })).toContain('is outdated')
   expect(wait({ reading: primary, heard: undefined })).toContain('has not reported')
@@ -85,7 +85,7 @@ test('a primary may win unless the other instance went on without it', () => {
   expect(wait({ reading: { ...primary, followedTo: 900 }, heard: undefined })).toBeUndefined()
 })
 
-test('nobody waits who votes, whom an operator excused, or whose other instance is out', () => {
+test('a node does not wait if it already votes, an operator excused it, or the other instance is out', () => {
   const behind = { heard: stated({ vouchesFor: null }) }
   expect(wait({ ...behind, membership: first })).toBeUndefined()
   expect(wait({ ...behind, excusedFence: 1 })).toBeUndefined()
@@ -95,7 +95,7 @@ test('nobody waits who votes, whom an operator excused, or whose other instance 
   expect(wait({ ...behind, membership: maintained })).toBeUndefined()
 })
 
-test('the others of a room without a vote wait for its node with the instance', () => {
+test('in a room without a vote, the other nodes wait for the node with the instance', () => {
   const waits = (membership: Membership, isInSync: boolean | undefined): boolean => {
     const made = agent('b2', { durable: { membership } })
     if (isInSync !== undefined) made.hear('b1', heartbeat(membership, 1, { isInSync }), AT_MS - 100)

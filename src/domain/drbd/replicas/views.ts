@@ -222,13 +222,13 @@ export function survivorView(facts: PlanFacts, membership: Membership, resource:
     formerQuorum: kept.quorum.get(name),
     goodReplicas: isDiskless(resource) || isDetached(resource) ? facts.goodReplicas(name) : NOBODY,
     staleReadsUntilMs:
-      staleReads === 'wait' ? learnedAtMs + longestLostReadsMs(resource, shown, view.fenced) - state.timings.detectMs : undefined,
+      staleReads === 'wait' ? learnedAtMs + maxLostReadsMs(resource, shown, view.fenced) - state.timings.detectMs : undefined,
     nowMs,
   })
 }
 
 /** How long after the cut a lost Primary may still answer reads: until its kernel's ping went unanswered. */
-function longestLostReadsMs({ connections }: Resource, shown: ShownResource | undefined, fenced: ReadonlySet<string>): number {
+function maxLostReadsMs({ connections }: Resource, shown: ShownResource | undefined, fenced: ReadonlySet<string>): number {
   const lost = connections.filter(({ peer }) => fenced.has(peer))
   const reads = lost.map((connection) => {
     const given = optionsOf(shown, connection)

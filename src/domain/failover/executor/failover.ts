@@ -287,7 +287,7 @@ export class Failover {
       return this.#backOff(first?.error.message ?? 'the API server asks to wait', round.retryAfterMs)
     this.#backoffMs = FIRST_BACKOFF_MS
     const maxMs = round.failed.length > 0 || isWritePending ? RETRY_AFTER_MS : this.#input.config.lookEveryMs
-    await this.#pace.rest(round.isCut ? 0 : Math.min(maxMs, plan.lookAgainInMs ?? Infinity), plan.status.workloads.length)
+    await this.#pace.rest(round.isCut ? 0 : Math.min(maxMs, plan.requeueAfterMs ?? Infinity), plan.status.workloads.length)
   }
 
   /** Nothing is done unrecorded, and the Fence cannot say why it is not written. The agent's own conditions can. */

@@ -3,7 +3,7 @@ import { exampleFence } from '../../../../test/support/failover-examples.ts'
 import { nodeId } from '../../../consensus/protocol/ids.ts'
 import {
   driverClientsIn,
-  isOpenAgain,
+  isUnblocked,
   isUndone,
   judgeNetworkFence,
   type NetworkFence,
@@ -44,8 +44,8 @@ it('only a successful fence operation counts', () => {
   expect(judged(fence({ isTerminating: true }))).toContain('is being lifted')
   // The result of before stays for a while when another state is wanted.
   expect(judged(fence({ wanted: 'Unfenced' }))).toContain('is being lifted')
-  expect(isOpenAgain(fence({ wanted: 'Unfenced' }))).toBe(false)
-  expect(isOpenAgain(fence({ wanted: 'Unfenced', message: 'unfencing operation successful' }))).toBe(true)
+  expect(isUnblocked(fence({ wanted: 'Unfenced' }))).toBe(false)
+  expect(isUnblocked(fence({ wanted: 'Unfenced', message: 'unfencing operation successful' }))).toBe(true)
 })
 
 it('another NetworkFence that unblocks the same address cancels it', () => {

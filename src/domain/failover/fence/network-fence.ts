@@ -44,7 +44,7 @@ export function networkFenceOf(object: unknown) {
 const hasDone = ({ wanted, result, message }: NetworkFence, state: 'Fenced' | 'Unfenced'): boolean =>
   wanted === state && result === 'Succeeded' && message === `${state === 'Fenced' ? 'fencing' : 'unfencing'} operation successful`
 
-export const isOpenAgain = (fence: NetworkFence): boolean => hasDone(fence, 'Unfenced')
+export const isUnblocked = (fence: NetworkFence): boolean => hasDone(fence, 'Unfenced')
 
 /** Why the node is not blocked, or may be unblocked by someone else. Undefined if the block is reliable. */
 function weakness(fence: NetworkFence, all: readonly NetworkFence[]): string | undefined {
@@ -101,9 +101,9 @@ export function otherStorage(
 export const networkFenceName = ({ epoch, clusterId }: FencedIn, node: NodeId, driver: string): string =>
   `${fenceId(epoch)}-${clusterId.slice(0, 8).toLowerCase()}.${node}.${driver}`
 
-const AGAIN = /\.again-(\d+)$/
-const roundOf = ({ name }: NetworkFence): number => Number(AGAIN.exec(name)?.[1] ?? 1)
-const firstName = ({ name }: NetworkFence): string => name.replace(AGAIN, '')
+const REPEAT_SUFFIX = /\.again-(\d+)$/
+const roundOf = ({ name }: NetworkFence): number => Number(REPEAT_SUFFIX.exec(name)?.[1] ?? 1)
+const firstName = ({ name }: NetworkFence): string => name.replace(REPEAT_SUFFIX, '')
 
 /** The newest object with this base name. Each later one restores a block that someone else lifted. */
 export const latestNamed = (all: readonly NetworkFence[], name: string): NetworkFence | undefined =>
@@ -114,7 +114,7 @@ export const latestOfOurs = (all: readonly NetworkFence[]): readonly NetworkFenc
   [...new Set(all.filter(({ ofNode }) => ofNode).map(firstName))].flatMap((name) => latestNamed(all, name) ?? [])
 
 /** A new object for the same class and addresses. */
-export const closingAgain = (fence: NetworkFence): object => {
+export const restoredBlock = (fence: NetworkFence): object => {
   const { fenceClass, cidrs, ofNode } = fence
   return networkFence({ name: `${firstName(fence)}.again-${roundOf(fence) + 1}`, fenceClass, cidrs, ofNode, beside: [] })
 }

@@ -42,7 +42,7 @@ test('the failover stays open during the wait, and does not count the attachment
     recorded: { ...emptyFenceStatus, phase: 'Finished' as const },
   }
   const plan = planFailover(exampleInput({ vms: ['held'], attachObstacle, snapshot }))
-  expect(plan).toMatchObject({ stages: [], lookAgainInMs: 500, status: { phase: 'Acting', volumeAttachments: [] } })
+  expect(plan).toMatchObject({ stages: [], requeueAfterMs: 500, status: { phase: 'Acting', volumeAttachments: [] } })
 })
 
 test('with the readiness gate, a VM of lower priority does not overtake one that waits', () => {

@@ -61,12 +61,12 @@ describe('the Lease of a fenced holder that may still run', () => {
     const snapshotOf = (version: string) => ({ leases: [{ ...lease('linstor', 'b1_5f'), resourceVersion: version, durationMs }] })
     const { subjects } = planFailover(exampleInput({ snapshot: snapshotOf('1') }))
     const sinceMs = new Map([...subjects].map((subject) => [subject, 0]))
-    const { stages, lookAgainInMs } = planFailover(exampleInput({ snapshot: snapshotOf(resourceVersion), sinceMs, nowMs }))
-    return { releases: stages.flatMap(({ steps }) => steps).filter(({ kind }) => kind === 'release-lease'), lookAgainInMs }
+    const { stages, requeueAfterMs } = planFailover(exampleInput({ snapshot: snapshotOf(resourceVersion), sinceMs, nowMs }))
+    return { releases: stages.flatMap(({ steps }) => steps).filter(({ kind }) => kind === 'release-lease'), requeueAfterMs }
   }
 
   test('is released with a version precondition once it has not changed for its whole duration', () => {
-    expect(planAt(14_900, '1')).toEqual({ releases: [], lookAgainInMs: 100 })
+    expect(planAt(14_900, '1')).toEqual({ releases: [], requeueAfterMs: 100 })
     expect(planAt(15_000, '1').releases).toMatchObject([{ lease: { name: 'linstor' }, resourceVersion: '1' }])
   })
 

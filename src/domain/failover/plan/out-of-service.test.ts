@@ -61,7 +61,7 @@ describe('a node with a blocked VM', () => {
   test('briefly delays all deletes, and then stays in service with the reason from the API server', () => {
     const first = planFailover(withBlocked(evictedLate))
     expect(deleted(first)).toEqual([])
-    expect(first).toMatchObject({ lookAgainInMs: 2_000, status: { phase: 'Acting' } })
+    expect(first).toMatchObject({ requeueAfterMs: 2_000, status: { phase: 'Acting' } })
     const refused = new Map([['tolerate uid-launcher-stale', 'the ServiceAccount lacks a rule: pods, patch']])
     const plan = planFailover(withBlocked(evictedLate, { ...later, refused }))
     expect(deleted(plan)).toEqual(['launcher-beside', 'launcher-fresh'])
@@ -99,7 +99,7 @@ describe('a pod that waits for a proof with no known end', () => {
 
   test('is made immune after five seconds, and its node stays in service', () => {
     const first = planFailover(input)
-    expect([tolerated(first), outOfService(first), deleted(first), first.lookAgainInMs]).toEqual([[], [], [], 5_000])
+    expect([tolerated(first), outOfService(first), deleted(first), first.requeueAfterMs]).toEqual([[], [], [], 5_000])
     const sinceMs = new Map([...first.subjects].map((subject) => [subject, input.nowMs]))
     const after = (ms: number) => planFailover({ ...input, sinceMs, nowMs: input.nowMs + ms })
     expect([tolerated(after(4_999)), tolerated(after(5_000)), outOfService(after(5_000))]).toEqual([[], all, []])

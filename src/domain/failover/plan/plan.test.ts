@@ -207,9 +207,9 @@ describe('a plan', () => {
   test('gives the scheduler time to report unschedulable replacements before it finishes', () => {
     const input = exampleInput({ snapshot: { nodes: new Map() } })
     const first = planFailover(input)
-    expect(first).toMatchObject({ status: { phase: 'Acting', finishedAt: '' }, lookAgainInMs: 2_000 })
+    expect(first).toMatchObject({ status: { phase: 'Acting', finishedAt: '' }, requeueAfterMs: 2_000 })
     const later = planFailover({ ...input, nowMs: 2_000, sinceMs: new Map([['settled', 0]]) })
-    expect(later).toMatchObject({ status: { phase: 'Finished' }, lookAgainInMs: undefined })
+    expect(later).toMatchObject({ status: { phase: 'Finished' }, requeueAfterMs: undefined })
   })
 
   test('does not finish while a surviving writer is frozen', () => {

@@ -30,7 +30,7 @@ export interface Plan {
   /** Subjects whose waiting time counts. */
   readonly subjects: ReadonlySet<string>
   /** The time until the next timed proof. */
-  readonly lookAgainInMs: number | undefined
+  readonly requeueAfterMs: number | undefined
   readonly verdicts: readonly PodVerdict[]
   /** The VMs that cannot be started now. */
   readonly unplaced: readonly { readonly workload: string; readonly code: FateCode; readonly reason: string }[]
@@ -85,7 +85,7 @@ export function planFailover(given: PlanInput): Plan {
     stages,
     status: settlesInMs === undefined ? reached : { ...reached, phase: 'Acting', finishedAt: '' },
     subjects,
-    lookAgainInMs: soonest([
+    requeueAfterMs: soonest([
       ...readyInMs,
       settlesInMs,
       outOfService.dueInMs,

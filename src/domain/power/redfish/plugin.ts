@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { nodeId } from '../../../consensus/protocol/ids.ts'
-import { openDurableStore } from '../../../lib/disk/durable-store.ts'
+import { type DurableStore, openDurableStore } from '../../../lib/disk/durable-store.ts'
 import { readSmallFile } from '../../../lib/disk/files.ts'
 import { fieldsOf, textField } from '../../../lib/disk/state-file.ts'
 import type { Tls } from '../../../lib/http/connections.ts'
@@ -29,7 +29,7 @@ const NODES_FRESH_MS = 30_000
 
 interface Shared {
   readonly machines: () => Promise<readonly NodeMachine[]>
-  readonly bindings: Promise<KeptBindings>
+  readonly bindings: Promise<Bindings>
   readonly closeBindings: () => Promise<void>
 }
 
@@ -142,13 +142,6 @@ export interface Binding extends Machine {
   readonly path: string
 }
 
-export interface KeptBindings {
-  readonly of: (node: string, url: string) => Binding | undefined
-  readonly keep: (binding: Binding) => Promise<void>
-  readonly drop: (node: string) => Promise<void>
-  readonly close: () => Promise<void>
-}
-
 const mayBeEmpty = (value: unknown): string => (typeof value === 'string' ? value : '')
 
 /** @throws Error naming the field. */
@@ -169,7 +162,7 @@ function parseBindings(value: unknown): readonly Binding[] {
 const isSame = (one: Binding | undefined, other: Binding): boolean =>
   one !== undefined && one.url === other.url && one.path === other.path && one.uuid === other.uuid && one.serial === other.serial
 
-export async function openBindings(stateDirectory: string, log: Log): Promise<KeptBindings> {
+export async function openBindings(stateDirectory: string, log: Log): Promise<Bindings> {
   const store = await openDurableStore<readonly Binding[]>({
     directory: join(stateDirectory, 'bmcs'),
     name: 'bmcs',
@@ -178,20 +171,34 @@ export async function openBindings(stateDirectory: string, log: Log): Promise<Ke
   })
   if (store.loaded.kind === 'damaged')
     log.error({ error: store.loaded.error }, 'the saved list of BMCs cannot be read: discovering them again')
-  const kept = new Map((store.loaded.kind === 'value' ? store.loaded.value : []).map((binding) => [binding.node, binding]))
-  return {
-    of: (node, url) => {
-      const binding = kept.get(node)
-      return binding?.url === url ? binding : undefined
-    },
-    keep: async (binding) => {
-      if (isSame(kept.get(binding.node), binding)) return
-      kept.set(binding.node, binding)
-      await store.save([...kept.values()])
-    },
-    drop: async (node) => {
-      if (kept.delete(node)) await store.save([...kept.values()])
-    },
-    close: async () => store.close(),
+  return new Bindings(store)
+}
+
+class Bindings {
+  readonly #store: DurableStore<readonly Binding[]>
+  readonly #byNode: Map<string, Binding>
+
+  constructor(store: DurableStore<readonly Binding[]>) {
+    this.#store = store
+    this.#byNode = new Map((store.loaded.kind === 'value' ? store.loaded.value : []).map((binding) => [binding.node, binding]))
+  }
+
+  of(node: string, url: string): Binding | undefined {
+    const binding = this.#byNode.get(node)
+    return binding?.url === url ? binding : undefined
+  }
+
+  async keep(binding: Binding): Promise<void> {
+    if (isSame(this.#byNode.get(binding.node), binding)) return
+    this.#byNode.set(binding.node, binding)
+    await this.#store.save([...this.#byNode.values()])
+  }
+
+  async drop(node: string): Promise<void> {
+    if (this.#byNode.delete(node)) await this.#store.save([...this.#byNode.values()])
+  }
+
+  async close(): Promise<void> {
+    return this.#store.close()
   }
 }

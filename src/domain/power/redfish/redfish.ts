@@ -1,5 +1,5 @@
 /** The Redfish operations on one BMC: reading its systems and tasks, `ForceOff` and `On`. Adapter. */
-import { type BmcResponse, createBmcTransport, type RedfishOptions, type Send } from './transport.ts'
+import { type BmcResponse, BmcTransport, type RedfishOptions, type Send } from './transport.ts'
 
 export interface System extends Machine {
   readonly path: string
@@ -179,7 +179,8 @@ async function outcomeOf(send: Send, response: BmcResponse): Promise<ResetOutcom
 const isTooEarly = ({ status, text }: BmcResponse): boolean => status === 400 && text.includes('InvalidOperationForSystemState')
 
 export function createBmc(options: RedfishOptions): Bmc {
-  const { send, close } = createBmcTransport(options)
+  const transport = new BmcTransport(options)
+  const send: Send = (...request) => transport.send(...request)
   const system = async (path: string): Promise<System> => parseSystem(path, await read(send, path))
   const reset: Bmc['reset'] = async ({ path, resetPath, etag }, type, mayRepeat = () => false) => {
     if (resetPath === undefined) return { kind: 'refused', reason: 'the BMC offers no reset action for the machine' }
@@ -210,7 +211,7 @@ export function createBmc(options: RedfishOptions): Bmc {
     // After an error, the BMC may still have received the order.
     reset: async (...given) => reset(...given).catch(() => ({ kind: 'open' })),
     isBusy: async () => hasOpenReset(send),
-    close,
+    close: () => transport.close(),
   }
 }
 

@@ -1,6 +1,6 @@
 /** HTTP requests to one BMC: authentication, redirects and compression. Credentials are sent to the BMC's own origin only. Adapter. */
 import { unzipSync } from 'node:zlib'
-import { createConnections, type Tls } from '../../../lib/http/connections.ts'
+import { Connections, type Tls } from '../../../lib/http/connections.ts'
 import { type HttpAnswer, request } from '../../../lib/http/request.ts'
 
 export interface RedfishOptions {
@@ -43,10 +43,48 @@ async function textOf({ chunks, header }: HttpAnswer): Promise<string> {
 const isRedirect = (method: string, status: number): boolean =>
   [301, 307, 308].includes(status) || (method === 'GET' && [302, 303].includes(status))
 
-export function createBmcTransport({ url, tls, credentials, timeoutMs }: RedfishOptions) {
-  const { origin } = new URL(url)
-  const connections = createConnections({ server: origin, tls, isKept: false })
-  const sendAsGiven: Send = async (method, path, body, more) => {
+interface Session {
+  readonly headers: Headers
+  readonly path: string | undefined
+}
+
+/** Uses Basic authentication until the BMC refuses it, and sessions from then on. A 401 means that nothing was done, so the request can be repeated. */
+export class BmcTransport {
+  readonly #options: RedfishOptions
+  readonly #origin: string
+  readonly #connections: Connections
+  #isSessionNeeded = false
+  #session: Promise<Session | undefined> | undefined
+  #inFlight = 0
+  #idle: NodeJS.Timeout | undefined
+
+  constructor(options: RedfishOptions) {
+    this.#options = options
+    const { url, tls } = options
+    this.#origin = new URL(url).origin
+    this.#connections = new Connections({ server: this.#origin, tls, keepAlive: false })
+  }
+
+  async send(method: string, path: string, body?: object, headers?: Headers): Promise<BmcResponse> {
+    clearTimeout(this.#idle)
+    this.#inFlight++
+    try {
+      const used = this.#isSessionNeeded ? (this.#session ??= this.#logIn()) : undefined
+      const response = await this.#sendAsGiven(method, path, body, { ...headers, ...((await used)?.headers ?? this.#basic()) })
+      if (response.status !== 401) return response
+      if (this.#session === used) await this.#logOut()
+      const renewed = await (this.#session ??= this.#logIn())
+      return renewed ? await this.#sendAsGiven(method, path, body, { ...headers, ...renewed.headers }) : response
+    } finally {
+      if (--this.#inFlight === 0 && this.#session) this.#idle = setTimeout(() => void this.#logOut(), SESSION_IDLE_MS).unref()
+    }
+  }
+
+  close(): void {
+    void this.#logOut().finally(() => this.#connections.close())
+  }
+
+  async #sendAsGiven(method: string, path: string, body?: object, more?: Headers): Promise<BmcResponse> {
     const headers = {
       accept: 'application/json',
       'accept-encoding': 'identity',
@@ -54,65 +92,42 @@ export function createBmcTransport({ url, tls, credentials, timeoutMs }: Redfish
       ...more,
     }
     const content = body && { body: JSON.stringify(body) }
-    let target = new URL(path, origin)
+    let target = new URL(path, this.#origin)
     for (let redirects = 0; ; redirects++) {
-      if (target.origin !== origin) throw new Error(`it refers to another host, ${target.origin}`)
-      const answer = await request(connections, { url: target.href, method, headers, ...content }, AbortSignal.timeout(timeoutMs))
+      if (target.origin !== this.#origin) throw new Error(`it refers to another host, ${target.origin}`)
+      const answer = await request(
+        this.#connections,
+        { url: target.href, method, headers, ...content },
+        AbortSignal.timeout(this.#options.timeoutMs),
+      )
       const response = { status: answer.status, header: answer.header, text: await textOf(answer) }
       const location = answer.header('location')
       if (!isRedirect(method, answer.status) || location === undefined || redirects === MAX_REDIRECTS) return response
       target = new URL(location, target)
     }
   }
-  const { send, logOut } = authenticated(sendAsGiven, credentials)
-  return { send, close: (): void => void logOut().finally(connections.close) }
-}
 
-interface Session {
-  readonly headers: Headers
-  readonly path: string | undefined
-}
-
-/** Uses Basic authentication until the BMC refuses it, and sessions from then on. A 401 means that nothing was done, so the request can be repeated. */
-function authenticated(sendAsGiven: Send, credentials: RedfishOptions['credentials']) {
-  let isSessionNeeded = false
-  let session: Promise<Session | undefined> | undefined
-  let inFlight = 0
-  let idle: NodeJS.Timeout | undefined
-  const logIn = async (): Promise<Session | undefined> => {
-    const { username, password } = credentials()
-    const response = await sendAsGiven('POST', SESSIONS, { UserName: username, Password: password }).catch(() => undefined)
+  async #logIn(): Promise<Session | undefined> {
+    const { username, password } = this.#options.credentials()
+    const response = await this.#sendAsGiven('POST', SESSIONS, { UserName: username, Password: password }).catch(() => undefined)
     const token = response?.header('x-auth-token')
-    isSessionNeeded = token !== undefined
+    this.#isSessionNeeded = token !== undefined
     if (token !== undefined) return { headers: { 'x-auth-token': token }, path: response?.header('location') }
-    session = undefined
+    this.#session = undefined
     return undefined
   }
-  const logOut = async (): Promise<void> => {
-    const ending = session
-    session = undefined
+
+  async #logOut(): Promise<void> {
+    const ending = this.#session
+    this.#session = undefined
     // If this fails, the BMC ends the session after its own timeout.
     await ending
-      ?.then((one) => (one?.path === undefined ? undefined : sendAsGiven('DELETE', one.path, undefined, one.headers)))
+      ?.then((one) => (one?.path === undefined ? undefined : this.#sendAsGiven('DELETE', one.path, undefined, one.headers)))
       .catch(() => undefined)
   }
-  const basic = (): Headers => {
-    const { username, password } = credentials()
+
+  #basic(): Headers {
+    const { username, password } = this.#options.credentials()
     return { authorization: `Basic ${Buffer.from(`${username}:${password}`).toString('base64')}` }
   }
-  const send: Send = async (method, path, body, headers) => {
-    clearTimeout(idle)
-    inFlight++
-    try {
-      const used = isSessionNeeded ? (session ??= logIn()) : undefined
-      const response = await sendAsGiven(method, path, body, { ...headers, ...((await used)?.headers ?? basic()) })
-      if (response.status !== 401) return response
-      if (session === used) await logOut()
-      const renewed = await (session ??= logIn())
-      return renewed ? await sendAsGiven(method, path, body, { ...headers, ...renewed.headers }) : response
-    } finally {
-      if (--inFlight === 0 && session) idle = setTimeout(() => void logOut(), SESSION_IDLE_MS).unref()
-    }
-  }
-  return { send, logOut }
 }

@@ -7,7 +7,7 @@ import { isKubeError } from '../../../lib/kubernetes/errors.ts'
 import { at, mapAt, textAt } from '../../../lib/kubernetes/reading.ts'
 import { paths } from '../../../lib/kubernetes/resources.ts'
 import { messageOf } from '../../../lib/problem.ts'
-import { cachedFor, createPoll } from '../../../lib/time/poll.ts'
+import { cachedFor, Poll } from '../../../lib/time/poll.ts'
 import type { Env } from '../../env.ts'
 import { refusalReason } from '../../failover/executor/rbac.ts'
 import { readFence } from '../../failover/fence/fence-object.ts'
@@ -68,7 +68,7 @@ export class LonghornVolumes implements StorageSystem {
   constructor(env: Env) {
     const { client, nowMs } = env
     this.#env = env
-    this.#poll = createPoll(async () => this.#read(), { nowMs, everyMs: READ_EVERY_MS, onError: (error) => this.#onError(error) })
+    this.#poll = new Poll(async () => this.#read(), { nowMs, everyMs: READ_EVERY_MS, onError: (error) => this.#onError(error) })
     this.#replicas = cachedFor(FRESH_MS, nowMs, async () => (await client.list(REPLICAS, { project: replicaOf })).items)
   }
 
@@ -78,16 +78,16 @@ export class LonghornVolumes implements StorageSystem {
 
   forFence({ id, nodes }: CommittedFence, guarded: KubeClient) {
     const isLost = (node: string): boolean => nodes.some((one) => one === node) || !this.#isAlive(node)
-    const keep = createKeeping(id, guarded, async () => replicasAtFence(await this.#replicas(), this.#seen, isLost))
+    const record = new ReplicaRecord(id, guarded, async () => replicasAtFence(await this.#replicas(), this.#seen, isLost))
     return {
       /** Stores what is known in the Fence, before any pod is touched. No requests are made without Longhorn volumes. */
       onRecorded: (): void => {
         if (this.#seen.size > 0)
-          keep().catch((error: unknown) => this.#env.log.debug({ error }, "Longhorn's replicas are not in the Fence yet"))
+          record.ensure().catch((error: unknown) => this.#env.log.debug({ error }, "Longhorn's replicas are not in the Fence yet"))
       },
       isDataCurrent: async (volume: string): Promise<DataAnswer> => {
         try {
-          const atFence = await keep()
+          const atFence = await record.ensure()
           return judgeVolume(volume, await this.#replicas(), atFence, isLost)
         } catch (error) {
           return unknownData(`its replicas cannot be read: ${messageOf(error)}`)
@@ -119,37 +119,44 @@ export class LonghornVolumes implements StorageSystem {
 }
 
 /** A record in the Fence is final: a restarted agent has seen nothing, and the failover itself changes Longhorn's objects. */
-function createKeeping(
-  fence: string,
-  client: KubeClient,
-  look: () => Promise<readonly ReplicaAtFence[]>,
-): () => Promise<readonly ReplicaAtFence[]> {
-  const keep = async (): Promise<readonly ReplicaAtFence[]> => {
-    const found = await readFence(client, fence)
-    if (!found) throw new Error(`${fence} is not written yet`)
+class ReplicaRecord {
+  readonly #fence: string
+  readonly #client: KubeClient
+  readonly #look: () => Promise<readonly ReplicaAtFence[]>
+  #recorded: Promise<readonly ReplicaAtFence[]> | undefined
+
+  constructor(fence: string, client: KubeClient, look: () => Promise<readonly ReplicaAtFence[]>) {
+    this.#fence = fence
+    this.#client = client
+    this.#look = look
+  }
+
+  async ensure(): Promise<readonly ReplicaAtFence[]> {
+    this.#recorded ??= this.#write().catch((error: unknown) => {
+      this.#recorded = undefined
+      throw error
+    })
+    return this.#recorded
+  }
+
+  async #write(): Promise<readonly ReplicaAtFence[]> {
+    const found = await readFence(this.#client, this.#fence)
+    if (!found) throw new Error(`${this.#fence} is not written yet`)
     const { longhorn: written = [] } = found.status
     const volumes = new Set(written.map(({ volume }) => volume))
     // The writer may have just started. Volumes that it did not know are still untouched.
-    const more = (await look()).filter(({ volume }) => !volumes.has(volume))
+    const more = (await this.#look()).filter(({ volume }) => !volumes.has(volume))
     if (more.length === 0) return written
     const longhorn = [...written, ...more]
     try {
-      await client.patchMerge(`${paths.fence(fence)}/status`, {
+      await this.#client.patchMerge(`${paths.fence(this.#fence)}/status`, {
         metadata: { resourceVersion: found.resourceVersion },
         status: { longhorn },
       })
       return longhorn
     } catch (error) {
-      if (isKubeError(error, 'conflict')) return keep()
+      if (isKubeError(error, 'conflict')) return this.#write()
       throw error
     }
-  }
-  let kept: Promise<readonly ReplicaAtFence[]> | undefined
-  return async () => {
-    kept ??= keep().catch((error: unknown) => {
-      kept = undefined
-      throw error
-    })
-    return kept
   }
 }

@@ -12,13 +12,13 @@ import { isKubeError } from '../../../lib/kubernetes/errors.ts'
 import { mapAt, textAt } from '../../../lib/kubernetes/reading.ts'
 import { nameOf, namespaceOf, paths } from '../../../lib/kubernetes/resources.ts'
 import { volumeAttributes } from '../../../lib/kubernetes/volumes.ts'
-import { createPoll } from '../../../lib/time/poll.ts'
+import { Poll } from '../../../lib/time/poll.ts'
 import type { Env } from '../../env.ts'
 import { CEPH_CSI_CONFIGS, refusalReason } from '../../failover/executor/rbac.ts'
 import type { CommittedFence } from '../../failover/fence/fence.ts'
 import {
   addressesOf,
-  closingAgain,
+  restoredBlock,
   CSI_ADDONS_NODES,
   driverClientsIn,
   type FenceClasses,
@@ -72,15 +72,15 @@ export class ClosedStorage implements StorageSystem {
     }
     this.#env = env
     this.drivers = Object.keys(classes)
-    this.#restoring = createPoll(async (membership: Membership) => restoreBlocks(membership, { ...env, client: guarded }), {
+    this.#restoring = new Poll(async (membership: Membership) => restoreBlocks(membership, { ...env, client: guarded }), {
       nowMs,
       everyMs: RESTORE_EVERY_MS,
       onError: (error) => log.debug({ error }, 'cannot check that the storage still blocks the fenced nodes'),
     })
     this.#polls = [
-      createPoll(async () => this.#readClients(), { nowMs, everyMs: READ_EVERY_MS, onError }),
+      new Poll(async () => this.#readClients(), { nowMs, everyMs: READ_EVERY_MS, onError }),
       // Volumes seldom change, and there may be thousands.
-      createPoll(async () => (this.#elsewhere = await volumesElsewhere(client, classes)), {
+      new Poll(async () => (this.#elsewhere = await volumesElsewhere(client, classes)), {
         nowMs,
         everyMs: READ_VOLUMES_EVERY_MS,
         onError,
@@ -99,7 +99,8 @@ export class ClosedStorage implements StorageSystem {
   forFence(committed: CommittedFence, client: KubeClient, onChange: () => void) {
     const { classes } = this.#env.configuration.networkFence
     const readClients = async (): Promise<void> => this.#readClients()
-    return { isBlocked: createClosing({ ...this.#env, client, classes, known: this.#known, readClients, committed, onChange }) }
+    const blocker = new NodeBlocker({ ...this.#env, client, classes, known: this.#known, readClients, committed, onChange })
+    return { isBlocked: (node: NodeId, driver: string) => blocker.isBlocked(node, driver) }
   }
 
   problems(): readonly string[] | undefined {
@@ -151,46 +152,57 @@ interface Wanted {
 }
 
 /** Serves all questions with one list, and creates the missing objects. */
-function createClosing(closing: Closing): (node: NodeId, driver: string) => Answer {
-  const { sleep, committed, onChange, signal, state } = closing
-  const wanted = new Map<string, Wanted>()
-  let isAllClosed = false
-  const readElsewhere = async (): Promise<ReadonlyMap<string, string>> => {
-    if (isAllClosed) return new Map()
-    const elsewhere = await volumesElsewhere(closing.client, closing.classes)
-    isAllClosed = elsewhere.size === 0
-    return elsewhere
+class NodeBlocker {
+  readonly #closing: Closing
+  readonly #wanted = new Map<string, Wanted>()
+  #isAllClosed = false
+  #isUnderWay = false
+  #retryMs = FIRST_RETRY_MS
+
+  constructor(closing: Closing) {
+    this.#closing = closing
   }
-  const closed = (): readonly Wanted[] => [...wanted.values()].filter(({ answer }) => answer.isProved)
-  let isUnderWay = false
-  let againMs = FIRST_RETRY_MS
-  const look = async (): Promise<void> => {
-    isUnderWay = true
-    const before = closed().length
-    const asked = [...wanted.values()]
-    const answers = await answersTo(asked, closing, readElsewhere)
-    const isNew = asked.some(({ answer }, index) => !answer.isProved && answers[index]?.isProved === true)
-    // A write that was under way when the storage closed may still arrive.
-    if (isNew) await sleep(proofTimesOf(state()).ioResidueMs, signal)
-    for (const [index, one] of asked.entries()) one.answer = answers[index] ?? one.answer
-    const isChanged = closed().length !== before
-    if (isChanged) onChange()
-    againMs = isChanged ? FIRST_RETRY_MS : Math.min(MAX_RETRY_MS, 2 * againMs)
-    // NetworkFences are polled, not watched.
-    await sleep(closed().length === wanted.size ? MAX_RETRY_MS : againMs, signal)
-    isUnderWay = false
-    if (closed().length < wanted.size) onChange()
-  }
-  return (node, driver) => {
+
+  isBlocked(node: NodeId, driver: string): Answer {
     const key = `${node} ${driver}`
-    const one = wanted.get(key) ?? {
+    const one = this.#wanted.get(key) ?? {
       node,
       driver,
       answer: { isProved: false, reason: `${driver} has not yet been asked to block ${node}` },
     }
-    wanted.set(key, one)
-    if (!isUnderWay && !committed.isDryRun && !signal.aborted) void look()
+    this.#wanted.set(key, one)
+    if (!this.#isUnderWay && !this.#closing.committed.isDryRun && !this.#closing.signal.aborted) void this.#poll()
     return one.answer
+  }
+
+  async #readElsewhere(): Promise<ReadonlyMap<string, string>> {
+    if (this.#isAllClosed) return new Map()
+    const elsewhere = await volumesElsewhere(this.#closing.client, this.#closing.classes)
+    this.#isAllClosed = elsewhere.size === 0
+    return elsewhere
+  }
+
+  #closed(): readonly Wanted[] {
+    return [...this.#wanted.values()].filter(({ answer }) => answer.isProved)
+  }
+
+  async #poll(): Promise<void> {
+    const { sleep, state, signal, onChange } = this.#closing
+    this.#isUnderWay = true
+    const before = this.#closed().length
+    const asked = [...this.#wanted.values()]
+    const answers = await answersTo(asked, this.#closing, () => this.#readElsewhere())
+    const isNew = asked.some(({ answer }, index) => !answer.isProved && answers[index]?.isProved === true)
+    // A write that was under way when the storage closed may still arrive.
+    if (isNew) await sleep(proofTimesOf(state()).ioResidueMs, signal)
+    for (const [index, one] of asked.entries()) one.answer = answers[index] ?? one.answer
+    const isChanged = this.#closed().length !== before
+    if (isChanged) onChange()
+    this.#retryMs = isChanged ? FIRST_RETRY_MS : Math.min(MAX_RETRY_MS, 2 * this.#retryMs)
+    // NetworkFences are polled, not watched.
+    await sleep(this.#closed().length === this.#wanted.size ? MAX_RETRY_MS : this.#retryMs, signal)
+    this.#isUnderWay = false
+    if (this.#closed().length < this.#wanted.size) onChange()
   }
 }
 
@@ -272,7 +284,7 @@ export async function restoreBlocks(membership: Membership, { client, log, signa
     if (!isUndone({ beside: [...fence.beside, ...uids] }, all) || whyNotYet(fence.cidrs, all) !== undefined) continue
     const node = fence.ofNode?.node
     log.warn({ node, networkFence: fence.name }, `the fenced node ${node} may have been unblocked at the storage: blocking it again`)
-    await client.create(NETWORK_FENCES, closingAgain(fence), { signal })
+    await client.create(NETWORK_FENCES, restoredBlock(fence), { signal })
   }
 }
 

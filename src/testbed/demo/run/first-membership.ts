@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { initialise } from '../../../app/agent/genesis/init.ts'
 import { incarnation, nodeId } from '../../../consensus/protocol/ids.ts'
-import { createHttpWitness } from '../../../consensus/witness/http-client.ts'
+import { HttpWitness } from '../../../consensus/witness/http-client.ts'
 import { createKubeClient } from '../../../lib/kubernetes/client.ts'
 import { kubeconfigCredentials } from '../../../lib/kubernetes/credentials.ts'
 import { inUrl } from '../../stand-ins/link/ports.ts'
@@ -37,7 +37,7 @@ export async function makeGenesis({ directory, kubeconfig, namespace, witness, a
   const client = createKubeClient({ credentials: kubeconfigCredentials(kubeconfig) })
   const register =
     witness &&
-    createHttpWitness({
+    new HttpWitness({
       url: `https://${inUrl(witness.address)}`,
       caFile: witness.caFile,
       tokenFile: witness.tokenFile,

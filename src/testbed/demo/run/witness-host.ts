@@ -1,6 +1,6 @@
 /** The small host outside both rooms: the real witness, which can be stopped and started again. */
 import { join } from 'node:path'
-import { type RunningWitness, runWitness } from '../../../consensus/witness/server.ts'
+import { WitnessServer } from '../../../consensus/witness/server.ts'
 import type { Authority } from '../../../lib/tls.ts'
 import type { Address } from '../../stand-ins/link/network.ts'
 import { freeTcpPort, loopbackLike } from '../../stand-ins/link/ports.ts'
@@ -33,13 +33,13 @@ export async function createWitnessHost(
     tlsKeyFile: write('witness.key', certificate.keyPem),
     tokenFile,
   }
-  let running: RunningWitness | undefined
+  let running: WitnessServer | undefined
   return {
     address,
     caFile: write('ca.crt', authority.certificatePem),
     tokenFile,
     async start() {
-      running ??= await runWitness({ listen: address, ...files, stateDirectory: join(directory, 'witness') })
+      running ??= await WitnessServer.start({ listen: address, ...files, stateDirectory: join(directory, 'witness') })
     },
     async stop() {
       await running?.stop()

@@ -65,7 +65,7 @@ export function changeNode(world: World, node: SimNode, fault: NodeFault): void 
       return stopAgent(world, node, fault.forMs)
     case 'stall':
       stopAgent(world, node, fault.forMs)
-      node.stallAgainMs = fault.thenMs
+      node.nextStallMs = fault.thenMs
       return
     case 'brink':
       node.starveLeft = fault.times

@@ -45,7 +45,7 @@ export function repair(world: World): void {
   repairStorage(world)
   for (const node of world.nodes) {
     node.stuckUntilMs = Math.min(node.stuckUntilMs, timeline.nowMs)
-    node.stallAgainMs = 0
+    node.nextStallMs = 0
     node.starveLeft = 0
     node.isStarving = false
     node.deafUntilMs = -Infinity

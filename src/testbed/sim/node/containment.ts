@@ -68,7 +68,7 @@ class SimulatedPods implements PodContainment {
     const { world, node } = this.#process
     world.timeline.awaitPromises()
     const isRunning = this.#level === 'none' && node.guard === 'none' && !this.#next('none')
-    return { isResumed: isRunning || (await this.#apply('none', mayResume)), failed: [], again: undefined }
+    return { isResumed: isRunning || (await this.#apply('none', mayResume)), failed: [], recontained: undefined }
   }
 
   readonly pauseVolumeUsers: PodContainment['pauseVolumeUsers'] = async (mayResume) => {

@@ -1,8 +1,8 @@
 /** Runs the shipped datastore runtime beside each simulated instance. Only its adapters and the transport of its statements are simulated. */
 import type { State } from '../../../consensus/protocol/state.ts'
 import { type Action, type Instance, NotRunning } from '../../../domain/datastore/instance.ts'
-import { type Datastore, type DatastoreOptions, runDatastore } from '../../../domain/datastore/runtime/run-datastore.ts'
-import type { KeptDatastore } from '../../../domain/datastore/takeover.ts'
+import { Datastore, type DatastoreOptions } from '../../../domain/datastore/runtime/run-datastore.ts'
+import type { StoredDatastore } from '../../../domain/datastore/takeover.ts'
 import { giveUpLittle, noteAcknowledged } from '../observer/datastore.ts'
 import { rollBack } from '../world/api.ts'
 import { otherInstance, perform, readingOf, type SimDatastore, type SimInstance } from '../world/datastore.ts'
@@ -30,12 +30,12 @@ export function startDatastoreAgent(world: World, node: SimNode, state: State): 
   const agent = processOf(world, node)
   const { incarnation, life } = node
   const file = instance.agent?.incarnation === incarnation ? instance.agent.file : { saved: undefined }
-  const store = simulatedStore<KeptDatastore>(agent, file)
-  const save: typeof store.save = (kept) => {
-    noteDecision(world, datastore, instance, kept)
-    return store.save(kept)
+  const store = simulatedStore<StoredDatastore>(agent, file)
+  const save: typeof store.save = (stored) => {
+    noteDecision(world, datastore, instance, stored)
+    return store.save(stored)
   }
-  const runtime = runDatastore({
+  const runtime = new Datastore({
     instance: simulatedInstance(agent, datastore, instance),
     other: peer.name,
     lookEveryMs: lookEveryMs(world),
@@ -43,7 +43,7 @@ export function startDatastoreAgent(world: World, node: SimNode, state: State): 
     isDryRun: world.options.brakes.isDryRun,
     openStore: () => Promise.resolve({ ...store, save }),
     onPromotion: () => Promise.resolve(),
-    makeAnew: ignore,
+    rebuild: ignore,
     nowMs: agent.nowMs,
     state: () => state,
     send: (_, statement) => sendStatement(agent, peer, statement),
@@ -83,13 +83,13 @@ function simulatedInstance({ world, after, sleep }: AgentProcess, datastore: Sim
 }
 
 /** Tells the observer of a decision that the agent is about to save. */
-function noteDecision(world: World, datastore: SimDatastore, instance: SimInstance, kept: KeptDatastore): void {
+function noteDecision(world: World, datastore: SimDatastore, instance: SimInstance, stored: StoredDatastore): void {
   const { step, facts } = instance.agent?.runtime.decision() ?? {}
-  if (step?.kind === 'settled' && step.isGivingUp && kept.settledFence !== facts?.kept.settledFence) {
+  if (step?.kind === 'settled' && step.isGivingUp && stored.settledFence !== facts?.stored.settledFence) {
     world.count('datastore given up in part')
     giveUpLittle(world, datastore, instance)
   }
-  if (step?.kind === 'released' && kept.releasedFence !== facts?.kept.releasedFence) {
+  if (step?.kind === 'released' && stored.releasedFence !== facts?.stored.releasedFence) {
     world.count('datastore taken over')
     world.note(`the datastore goes on alone on ${world.nodes[instance.node]?.name}`)
   }

@@ -88,7 +88,8 @@ function seeTo(world: World, datastore: SimDatastore, instance: SimInstance): vo
   const isCalledOld = instance.isClosed && step?.kind === 'wait'
   if (world.isRepaired && datastore.current === instance && isCalledOld && other.role === 'standby') instance.isClosed = false
   const lost = facts && memberOf(facts.membership, facts.other)
-  if (!node || step?.kind !== 'wait' || world.nodes[other.node]?.isPowered === true || facts?.kept.approvedFence === lost?.lastFence) return
+  if (!node || step?.kind !== 'wait' || world.nodes[other.node]?.isPowered === true || facts?.stored.approvedFence === lost?.lastFence)
+    return
   if (datastoreOn(world, node)?.useDatastore('operator').isAccepted !== true) return
   other.isHeld = true
   giveUpWrites(datastore, instance)

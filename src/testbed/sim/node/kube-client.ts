@@ -11,7 +11,7 @@ import { excuseWrites, runsRelease } from '../observer/array.ts'
 import { checkOrdered } from '../observer/kills.ts'
 import { checkDeclaredStopped } from '../observer/writers.ts'
 import type { Moment } from '../schedule/schedule.ts'
-import { longestCallMs, noteNodeWritten } from '../world/api.ts'
+import { callTimeoutMs, noteNodeWritten } from '../world/api.ts'
 import { isApiServing, reachesApi } from '../world/links.ts'
 import type { SimNode, World } from '../world/world.ts'
 import { type AgentProcess, ignore, isoTimeOf } from './adapters.ts'
@@ -191,7 +191,7 @@ export function simulatedClient({ world, node, isAlive, nowMs, after }: AgentPro
       if (options?.signal?.aborted === true) return reply('aborted')
       if (options?.may?.() === false) return reply('unavailable')
       const checkedAtMs = nowMs()
-      const timeoutMs = longestCallMs(world, node)
+      const timeoutMs = callTimeoutMs(world, node)
       if (moment && isAlive()) world.strike(moment, node)
       whenAwake(world, node, () => {
         if (!isAlive()) return

@@ -67,11 +67,11 @@ function terminate(world: World, node: SimNode, { isWithHost, graceMs }: Termina
   const wasRepaired = world.isRepaired
   const scale = scaleOf(world)
   const { totalMs, returnMs, fenceMs } = SHUTDOWN_TIMEOUTS
-  const leaveWatchdog = async (withinMs: number): Promise<boolean> => {
+  const leaveWatchdog = async (timeoutMs: number): Promise<boolean> => {
     // Closing the device takes a moment, in which the agent may stall.
     await sleep(1)
     if (!node.hasOpenWatchdog) return true
-    const mayClose = await awaitWithdrawal({ state: () => state, nowMs, sleep }, withinMs)
+    const mayClose = await awaitWithdrawal({ state: () => state, nowMs, sleep }, timeoutMs)
     if (isAlive() && mayClose) closeWatchdog(world, node)
     else if (isAlive() && node.guard === 'none') pauseNode(world, node, 'leaving')
     return mayClose

@@ -65,10 +65,10 @@ function drain(world: World, node: SimNode): void {
       return
     }
     backlog[i]?.()
-    if (node.stallAgainMs > 0) {
-      const againMs = node.stallAgainMs
-      node.stallAgainMs = 0
-      stopAgent(world, node, againMs)
+    if (node.nextStallMs > 0) {
+      const stallMs = node.nextStallMs
+      node.nextStallMs = 0
+      stopAgent(world, node, stallMs)
     } else if (node.isStarving) {
       node.starveLeft -= 1
       node.isStarving = node.starveLeft > 0

@@ -50,9 +50,9 @@ export function checkKilledByReset(world: World, node: SimNode, cause: ResetCaus
   const isOwn = cause === 'watchdog' || cause === 'agent'
   if (!isOwn || isUnderFence(world, node)) return
   const { timings, watchdogMs } = world.options
-  const withinMs = 2 * (timings.killMs + (watchdogMs ?? 0))
+  const maxMs = 2 * (timings.killMs + (watchdogMs ?? 0))
   const { nowMs } = world.timeline
-  if (nowMs - node.wellSinceMs < withinMs || nowMs - node.stuckUntilMs < withinMs) return
+  if (nowMs - node.wellSinceMs < maxMs || nowMs - node.stuckUntilMs < maxMs) return
   if (hasHadPermit) return violate(world, 'reboot with permit', `${node.name} was reset by its ${cause} while it had a permit`)
   const live = world.copies.find(({ node: at, state }) => at === node.index && (state === 'running' || state === 'paused'))
   if (live)

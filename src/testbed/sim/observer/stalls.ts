@@ -73,17 +73,17 @@ function ofAllDisks(disks: readonly Mesh[], verdictOf: (disk: Mesh) => Verdict):
  * The clock runs while the VM could run, whatever the reason, and otherwise only stops. A fence starts it again, because the lost node is
  * then known. An exception counts only if it outlasts the bound.
  */
-function judge(world: World, vm: number, stall: Stall, verdict: Verdict, withinMs: number): void {
+function judge(world: World, vm: number, stall: Stall, verdict: Verdict, maxMs: number): void {
   const lastFence = Math.max(...latestOf(world).members.map((member) => member.lastFence))
   if (lastFence !== stall.lastFence) Object.assign(stall, { lastFence, countedMs: 0 })
   if (verdict === undefined) return
   if (typeof verdict === 'string') {
     stall.excusedMs += TURN_MS
-    return stall.excusedMs > withinMs ? allow(world, verdict) : undefined
+    return stall.excusedMs > maxMs ? allow(world, verdict) : undefined
   }
   if (verdict.isOutnumbered === true && stall.outnumberedMs < SWITCH_RESTART_MS) stall.outnumberedMs += TURN_MS
   else stall.countedMs += TURN_MS
-  if (stall.countedMs <= withinMs) return
+  if (stall.countedMs <= maxMs) return
   violate(world, 'P7 no stall', `vm${vm} has not written for ${(stall.countedMs / 1000).toFixed(1)} s ${verdict.why}`)
   stall.countedMs = 0
 }

@@ -156,7 +156,7 @@ function createNodes(options: WorldOptions, random: Random): SimNode[] {
         overrunUntilMs: -Infinity,
         hasDropped: false,
         pausedUntilMs: -Infinity,
-        stallAgainMs: 0,
+        nextStallMs: 0,
         starveLeft: 0,
         isStarving: false,
         isPetDue: false,

@@ -63,7 +63,7 @@ export async function runSchedule(schedule: Schedule, isTracing = false, checkpo
 /** Runs until `holds` returns undefined, and returns the time taken. A timeout violates `property`. */
 async function until(
   world: World,
-  withinMs: number,
+  maxMs: number,
   what: string,
   holds: () => string | undefined,
   each?: () => void,
@@ -73,8 +73,8 @@ async function until(
   for (;;) {
     const reason = holds()
     if (reason === undefined) return world.timeline.nowMs - startMs
-    if (world.timeline.nowMs - startMs >= withinMs) {
-      violate(world, property, `${what}: after ${withinMs} ms ${reason}`)
+    if (world.timeline.nowMs - startMs >= maxMs) {
+      violate(world, property, `${what}: after ${maxMs} ms ${reason}`)
       return undefined
     }
     each?.()

@@ -3,7 +3,7 @@ import type { ApiState } from './datastore.ts'
 import type { SimNode, World } from './world.ts'
 
 /** The node's call timeout. */
-export const longestCallMs = ({ options }: World, { state }: SimNode): number => (state ?? options).timings.apiCallMs
+export const callTimeoutMs = ({ options }: World, { state }: SimNode): number => (state ?? options).timings.apiCallMs
 
 /** Restores taints and Fences from a backup or an outdated instance. Placements stay (docs/develop/simulation.md). */
 export function rollBack(world: World, { taints, fences }: Pick<ApiState, 'taints' | 'fences'>): void {

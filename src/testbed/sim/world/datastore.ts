@@ -2,7 +2,7 @@
 import type { Incarnation } from '../../../consensus/protocol/ids.ts'
 import type { Action, InstanceReading } from '../../../domain/datastore/instance.ts'
 import type { Datastore } from '../../../domain/datastore/runtime/run-datastore.ts'
-import type { KeptDatastore } from '../../../domain/datastore/takeover.ts'
+import type { StoredDatastore } from '../../../domain/datastore/takeover.ts'
 import type { DatastoreWorld } from '../schedule/schedule.ts'
 
 /** The objects that an API server on an outdated instance shows. */
@@ -17,7 +17,7 @@ interface DatastoreAgent {
   readonly runtime: Datastore
   readonly life: number
   /** The state file, which lasts as long as the incarnation. */
-  readonly file: { saved: KeptDatastore | undefined }
+  readonly file: { saved: StoredDatastore | undefined }
   readonly incarnation: Incarnation
 }
 

@@ -63,7 +63,7 @@ export interface SimNode {
   /** Its hypervisor has paused it until then, its kernel and its VMs too, true ms. */
   pausedUntilMs: number
   /** The length of a second stall after its next action. */
-  stallAgainMs: number
+  nextStallMs: number
   /** How many more times an adversary starves this process to the brink of its watchdog, and whether that has begun. */
   starveLeft: number
   isStarving: boolean

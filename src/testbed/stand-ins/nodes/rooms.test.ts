@@ -192,7 +192,7 @@ test('the agent’s plans take over an isolated room and bring it back without l
   createOwnPod(b.paths.kubelet)
   const containment = new Containment(
     { form: 'processGroup', kubeletDirectory: b.paths.kubelet, cgroupRoot: '/sys/fs/cgroup', podUid: OWN_POD_UID, localDrivers: [] },
-    { killWithinMs: 10_000, lookEveryMs: 1000, nowMs, drbd: drbdB, onBreach: () => undefined },
+    { killTimeoutMs: 10_000, lookEveryMs: 1000, nowMs, drbd: drbdB, onBreach: () => undefined },
   )
   closers.push(() => containment.stop())
   const vm = { name: 'vm-1', vmiUid: 'vmi' }
