@@ -36,7 +36,7 @@ test('a server of another authority is refused', async () => {
   await expect(greet(createAuthority('one'), createAuthority('two'))).rejects.toThrow(/certificate/i)
 })
 
-test('a certificate holds its hosts, its purpose and its issuer, and is no authority itself', () => {
+test('a certificate has its hosts, its purpose and its issuer, and is not a CA', () => {
   const authority = createAuthority('an authority')
   const root = new X509Certificate(authority.certificatePem)
   const server = new X509Certificate(authority.server('api', ['api.example', '127.0.0.9']).certificatePem)

@@ -83,7 +83,7 @@ describe('the boot guard', () => {
     return { ready, end: runBootGuard({ ...asking, settings, onReady: isReady, signal: stopping.signal }) }
   }
 
-  test('holds what starts after it and would be contained, nothing else, until the agent has taken over', async () => {
+  test('holds only the workloads that start after it, until the agent has taken over', async () => {
     const before = startPod('before')
     await writeServing(settings.stateDirectory, ['serving'])
     const { ready, end } = guard()
@@ -99,7 +99,7 @@ describe('the boot guard', () => {
     expect(stateOf(held)).toBe('T')
   })
 
-  test('goes on beside the host agent, which sees no pods', async () => {
+  test('keeps holding beside the host agent, which sees no pods', async () => {
     agent = { ...ofPod, isOnHost: true }
     const { promise: isAsked, resolve: asked } = Promise.withResolvers<void>()
     let times = 0
@@ -151,7 +151,7 @@ describe('the boot guard', () => {
     expect(stateOf(held)).not.toBe('T')
   })
 
-  test('lets all go where the agent only watches', async () => {
+  test('releases all pods if the agent is in dry run', async () => {
     const { ready, end } = guard()
     await ready
     const held = startPod('held')
@@ -161,7 +161,7 @@ describe('the boot guard', () => {
     expect(stateOf(held)).not.toBe('T')
   })
 
-  test('lets all go by one command, which it names, and not while an agent runs', async () => {
+  test('names a command that releases all pods, which is refused while an agent runs', async () => {
     const { ready, end } = guard()
     await ready
     expect(printed[0]).toContain('/roomfence.mjs boot-guard --release')
@@ -174,7 +174,7 @@ describe('the boot guard', () => {
     expect(await releaseHeld(settings, asking)).toBe(false)
   })
 
-  test('keeps what it holds when it is stopped: the host may be shutting down', async () => {
+  test('keeps the pods held when it is stopped, because the host may be shutting down', async () => {
     const { ready, end } = guard()
     await ready
     const held = startPod('held')
@@ -184,7 +184,7 @@ describe('the boot guard', () => {
     expect(stateOf(held)).toBe('T')
   })
 
-  test('acts only where the disk knows a membership, and where it cannot be read', async () => {
+  test('acts only if the stored state has a membership or cannot be read', async () => {
     for (const durable of ['null', '{"membership":null}']) {
       keep(JSON.parse(`{"incarnation":"one","durable":${durable}}`))
       expect(await guard().end, durable).toBe('nothing-to-guard')

@@ -51,7 +51,7 @@ const inPod = (more: object) => {
 }
 const kept = (name: string): string => join(folder, 'state/boot-guard/agent', name)
 
-test('the host has the agent’s configuration with its own paths, and copies of its secrets for root alone', async () => {
+test('the host gets the agent’s configuration with its own paths, and root-only copies of the secrets', async () => {
   await keepHostAgent(inPod({ datastore }), program)
   const own = '/data/roomfence/boot-guard/agent'
   expect(loadConfiguration(kept('roomfence.yaml'), {})).toMatchObject({
@@ -79,7 +79,7 @@ test('no secret stays on a host that needs no host agent', async () => {
   }
 })
 
-test('it gives the agent of the pod a minute after a boot, and is back at once after a crash', () => {
+test('the host agent waits a minute for the pod’s agent after a boot, and restarts at once after a crash', () => {
   const guard = join(folder, 'boot-guard')
   mkdirSync(guard)
   for (const name of ['node', 'sleep']) writeFileSync(join(guard, name), `#!/bin/sh\necho ${name} "$@"\n`, { mode: 0o755 })
@@ -90,7 +90,7 @@ test('it gives the agent of the pod a minute after a boot, and is back at once a
   expect([begin(), begin()]).toEqual([`sleep 60\n${started}`, started])
 })
 
-test('there is none where the host has no boot guard, or that of another version', async () => {
+test('no host agent is installed if the boot guard is missing or has another version', async () => {
   await keepHostAgent(inPod({ datastore }), program)
   writeFileSync(join(folder, 'newer'), 'a newer program')
   await keepHostAgent(inPod({ datastore }), join(folder, 'newer'))

@@ -34,7 +34,7 @@ const install = async (unitsDirectory?: string): Promise<string> =>
   })
 const installed = (name: string): string => join(settings.stateDirectory, 'boot-guard', name)
 
-test('the program, its settings and enabled units are there, and are replaced only by another version', async () => {
+test('installs the program, its settings and enabled units, and replaces them only for another version', async () => {
   const units = join(folder, 'units')
   await install(units)
   expect(readSettings(installed('settings.json'))).toEqual(settings)
@@ -52,7 +52,7 @@ test('the program, its settings and enabled units are there, and are replaced on
   expect(readFileSync(installed('roomfence.mjs'), 'utf8')).toBe('two')
 })
 
-test('without a folder for units they lie beside the program', async () => {
+test('without a unit directory, the units are written beside the program', async () => {
   expect(await install()).toBe(join(settings.stateDirectory, 'boot-guard'))
   for (const unit of UNITS) expect(existsSync(installed(unit))).toBe(true)
 })
@@ -82,7 +82,7 @@ describe('when the host stops', () => {
     return spawnSync('/bin/sh', [installed('host-stop')], { encoding: 'utf8', env: { PATH: `${bin}:/usr/bin:/bin` } })
   }
 
-  test('the agent’s sign is written, with this boot’s id; not where the unit alone is stopped', async () => {
+  test('the shutdown marker is written with the boot id, but not if only the unit is stopped', async () => {
     await install()
     expect(stop('running').status).toBe(0)
     expect(existsSync(join(settings.stateDirectory, 'host-stopping'))).toBe(false)
@@ -124,7 +124,7 @@ test('a delay lock holds the shutdown until the marker is written, and no longer
   expect(readFileSync(`${released}.seen`, 'utf8').split('\n')).toContain('host-stopping')
 })
 
-test('sleep is masked unless the host has its own sleep.target, and check learns which', async () => {
+test('sleep is masked unless the host has its own sleep.target, and check reports which applies', async () => {
   mkdirSync(join(folder, 'sys/power'), { recursive: true })
   writeFileSync(join(folder, 'sys/power/state'), 'freeze mem disk\n')
   const facts = () => readHostFacts(settings.stateDirectory, folder)

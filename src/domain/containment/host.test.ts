@@ -7,7 +7,7 @@ import { isGuest } from './host.ts'
 const folder = mkdtempSync(join(tmpdir(), 'rf-guest-'))
 afterAll(() => rmSync(folder, { recursive: true }))
 
-test('a guest is known by a flag of its processor, or by a file that only guests have', () => {
+test('a virtual machine is detected by a CPU flag, or by a file that only guests have', () => {
   const cpuinfo = join(folder, 'cpuinfo')
   const marked = join(folder, 'type')
   writeFileSync(cpuinfo, 'processor\t: 0\nmodel name\t: a hypervisor of note\nflags\t\t: fpu vme sse2\n')

@@ -46,7 +46,7 @@ function petter() {
 /** Nothing runs in this thread meanwhile. */
 const standStill = (ms: number): void => void Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms)
 
-test('pets go on while the thread of the agent stands still, and end with what was allowed', async () => {
+test('petting continues while the main thread is stalled, and ends at the allowed time', async () => {
   const { descriptor, pets } = device()
   const made = petter()
   made.allowUntil(Infinity)
@@ -61,7 +61,7 @@ test('pets go on while the thread of the agent stands still, and end with what w
   expect(pets()).toBe(0)
 })
 
-test('a pet that was refused when it was due is made up for as soon as it is allowed, not when the next one is due', async () => {
+test('a pet that was not allowed when it was due is sent as soon as it is allowed', async () => {
   const { descriptor, pets } = device()
   const made = petter()
   made.start({ descriptor, everyMs: 3_600_000 })
@@ -70,7 +70,7 @@ test('a pet that was refused when it was due is made up for as soon as it is all
   await vi.waitFor(() => expect(pets()).toBe(1), { timeout: 30_000 })
 })
 
-test('a pet that the device does not take is reported', async () => {
+test('a failed write to the device is reported', async () => {
   const made = petter()
   made.allowUntil(nowMs() + 60_000)
   made.start({ descriptor: -1, everyMs: 10 })

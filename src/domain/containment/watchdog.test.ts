@@ -41,11 +41,11 @@ const received = (): string | undefined => {
 }
 
 describe('a watchdog', () => {
-  test('is none where none is configured', () => {
+  test('is not opened if none is configured', () => {
     expect(openWatchdog({ kind: 'none' })).toBeUndefined()
   })
 
-  test('is armed by opening it, and each pet is one byte that is not the magic one', () => {
+  test('is armed by opening it, and each pet writes one byte other than the magic character', () => {
     const watchdog = opened()
     expect([watchdog.timeoutMs, watchdog.mayDisarm]).toEqual([5000, true])
     expect(received()).toBeUndefined()
@@ -54,7 +54,7 @@ describe('a watchdog', () => {
     watchdog.abandon()
   })
 
-  test('gets its timeout before it is opened, once, and is disarmed where its driver has taken another one', () => {
+  test('gets its timeout once before it is opened, and is disarmed if the driver chose another', () => {
     const timeoutFile = join(folder, 'timeout')
     const set: number[] = []
     const openWith = (timeoutSeconds: number, taken = timeoutSeconds) =>
@@ -74,7 +74,7 @@ describe('a watchdog', () => {
     expect(() => openWatchdog({ kind: 'device', device, timeoutFile, timeoutSeconds: 7 })).toThrow('does not take a timeout of 7 s')
   })
 
-  test('is disarmed by V and close, and left to bite by close alone', () => {
+  test('is disarmed by a magic close, and stays armed after a plain close', () => {
     const disarmed = opened()
     expect(disarmed.disarm()).toBeUndefined()
     expect([received(), received()]).toEqual(['V', ''])
@@ -86,7 +86,7 @@ describe('a watchdog', () => {
     expect([received(), received()]).toEqual(['\0', ''])
   })
 
-  test('with nowayout stays open and goes on being petted', () => {
+  test('with nowayout stays open and can still be petted', () => {
     const watchdog = opened('1')
     expect(watchdog.disarm()).toMatch(/nowayout/)
     expect(received()).toBeUndefined()
@@ -106,7 +106,7 @@ describe('a watchdog', () => {
     watchdog.abandon()
   })
 
-  test('that cannot be opened says why and what to do, and is not armed with an unknown timeout', () => {
+  test('that cannot be opened gives the reason and the remedy, and is not armed with an unknown timeout', () => {
     const at = (change: { device?: string; timeout?: string; timeoutFile?: string }) => () => {
       if (change.timeout !== undefined) writeFileSync(join(folder, 'timeout'), change.timeout)
       openWatchdog({ kind: 'device', device: change.device ?? device, timeoutFile: change.timeoutFile ?? join(folder, 'timeout') })
@@ -134,13 +134,13 @@ describe('a watchdog beside another one', () => {
     return openWatchdog({ kind: 'device', device: '/dev/null', timeoutFile: join(folder, 'timeout') })
   }
 
-  test('is taken where the timeout is that of the very device', () => {
+  test('is used if the timeout file belongs to the same device', () => {
     const watchdog = openNull({ dev: '1:3', identity: 'Software Watchdog', state: 'active' })()
     expect(watchdog).toMatchObject({ timeoutMs: 5000, identity: 'Software Watchdog' })
     watchdog?.abandon()
   })
 
-  test('is never opened where the timeout is that of the other, or of none', () => {
+  test('is not opened if the timeout file belongs to another device or to none', () => {
     const another = openNull({ dev: '247:0', identity: 'Software Watchdog', state: 'inactive' })
     expect(another).toThrow(
       expect.objectContaining({ code: 'another', message: expect.stringMatching(/1:3.*247:0 \(Software Watchdog\)/) }),

@@ -22,7 +22,7 @@ function trialOf(boot: string) {
   return { clock, survived, trial, begin: () => trial.begin(TIMEOUT_MS, times as never, (afterMs) => survived.push(afterMs)) }
 }
 
-test('the next boot knows how long the reset took, and this one has none', async () => {
+test('the time until the reset is known in the next boot, and not in the current one', async () => {
   const { clock, trial, begin } = trialOf('boot-1')
   expect(trial.measured).toBeUndefined()
   begin()
@@ -32,7 +32,7 @@ test('the next boot knows how long the reset took, and this one has none', async
   clock.nowMs = Infinity
 })
 
-test('a node that is still there says so, and is petted again', async () => {
+test('a node that was not reset reports that, and is petted again', async () => {
   const { clock, survived, trial, begin } = trialOf('boot-1')
   begin()
   expect(trial.isRunning).toBe(true)

@@ -4,7 +4,7 @@ import { digestOf } from '../../consensus/protocol/membership.ts'
 import { defaultTimings, quarantineMs } from '../../consensus/protocol/timings.ts'
 import { securedUntilMs } from './takeover.ts'
 
-test('a node that waits for the API server alone is not reset for its instance: it may be who brings that back', () => {
+test('a node that waits only for the API server is not reset for its instance, which may be needed to restore it', () => {
   const fenced = fencing(first, 'b1', 'b2')
   const back = unfencing(fenced, 'b1', 'b2')
   const made = agent('b1', { durable: { membership: fenced, killedEpoch: fenced.epoch } })

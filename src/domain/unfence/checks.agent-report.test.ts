@@ -13,12 +13,12 @@ function reported(entries: readonly StorageEntry[] | undefined, nowMs = 1_000, o
   return agentReport(made.state, (node) => (node === b1 ? entries : others[node]), b1, nowMs)
 }
 
-test('a node that reports nothing of its replicas is not one that has none', () => {
+test('a node that sends no storage report does not count as having no replicas', () => {
   expect(reported([])).toEqual({ killedUnderEpoch: 4, resources: [] })
   expect(reported(undefined)).toEqual({ killedUnderEpoch: 4, resources: undefined })
 })
 
-test('a node that is not heard any more reports nothing', () => {
+test('a node that has gone silent has no report', () => {
   expect(reported([], 60_000)).toBeUndefined()
 })
 
@@ -41,7 +41,7 @@ test.each([
   expect(reported([end('a2', away)], 1_000, { a2 })?.resources).toMatchObject([{ isApart }])
 })
 
-test('a replica is apart while no survivor that has it is connected, whatever it calls itself', () => {
+test('a replica is apart while no survivor that has it is connected, regardless of its own disk state', () => {
   const isApart = (...entries: readonly StorageEntry[]) => reported(entries)?.resources?.[0]?.isApart
   const tieBreaker = end('a2', { isPeerUpToDate: false })
   expect(isApart(end('a1', { isConnected: false, isPeerUpToDate: false }), tieBreaker)).toBe(true)

@@ -26,7 +26,7 @@ const failing = (more: Partial<UnfenceFacts>, force = false) =>
   checkUnfence([{ ...good, ...more }], force).rejectedBy.map(({ check }) => check)
 
 describe('an un-fence', () => {
-  test('is allowed when everything is as it should be', () => {
+  test('is allowed when all checks pass', () => {
     expect(checkUnfence([good], false)).toEqual({ isAllowed: true, rejectedBy: [], overridden: [] })
   })
 
@@ -55,7 +55,7 @@ describe('an un-fence', () => {
     for (const killedUnderEpoch of [7, 8]) expect(failing({ report: report({ killedUnderEpoch }) })).toEqual([])
   })
 
-  test('is refused while the agent does not report, whatever the API shows of the node, by force, too', () => {
+  test('is refused while the agent does not report, even by force and regardless of the Node’s status', () => {
     expect(failing({ report: undefined })).toEqual(['killed', 'storage'])
     expect(failing({ report: undefined }, true)).toEqual(['killed'])
   })

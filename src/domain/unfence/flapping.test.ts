@@ -16,7 +16,7 @@ const present = fenceOf(9, 50, { unfenced: [] })
 const notBefore = (...fences: readonly PastFence[]) => flappingOf('b1', present, [...fences, present], backoff)?.unfenceNotBefore
 
 describe('a node that was fenced again', () => {
-  test('waits from the present fence on, twice as long for each round before it, up to the longest wait', () => {
+  test('waits from the current fence, twice as long for each earlier round, up to the maximum', () => {
     expect(notBefore(fenceOf(1, 10))).toBe(at(51))
     expect(notBefore(fenceOf(1, 10), fenceOf(3, 20))).toBe(at(52))
     expect(notBefore(fenceOf(1, 10), fenceOf(3, 20), fenceOf(5, 30))).toBe('2026-01-01T12:53:20.000Z')
@@ -33,13 +33,13 @@ describe('a node that was fenced again', () => {
     expect(notBefore(...fences)).toBeUndefined()
   })
 
-  test('does not wait if it consented to its present fence: an operator works on it', () => {
+  test('does not wait if it consented to its current fence', () => {
     const consenting = { ...present, lost: ['b2'] }
     expect(flappingOf('b1', consenting, [fenceOf(1, 10)], backoff)).toBeUndefined()
     expect(flappingOf('b2', consenting, [fenceOf(1, 10)], backoff)).toBeDefined()
   })
 
-  test('waits for no longer than it was meant to, whatever the clock says', () => {
+  test('waits no longer than planned, even if the clock is wrong', () => {
     const flapping = { fencesBefore: 2, unfenceNotBefore: at(52) }
     expect(waitsForMs(flapping, at(51), backoff)).toBe(60_000)
     expect(waitsForMs(flapping, at(53), backoff)).toBe(0)
@@ -52,7 +52,7 @@ describe('a node that was fenced again', () => {
     expect(worstFlapping(['b1', 'b2'], present, [present], backoff)).toBeUndefined()
   })
 
-  test('is reported with the time from which on its un-fence is accepted', () => {
+  test('is reported with the earliest time of its un-fence', () => {
     expect(flappingNote({ fencesBefore: 2, unfenceNotBefore: at(52) })).toBe(
       'fenced again after 2 fences and un-fences in a short time: an un-fence is not accepted before 2026-01-01T12:52:00.000Z',
     )

@@ -71,7 +71,7 @@ function createBed(tainted: ReadonlySet<string>, release: (node: string) => void
   return { sees, waiting: () => waiting, stop: () => stopping.abort() }
 }
 
-it('what is left over later is found while the storage of another node cannot be opened', async () => {
+it('new leftovers are found while another node cannot be unblocked at its storage', async () => {
   const tainted = new Set(['b1'])
   const released = new Set<string>()
   const bed = createBed(tainted, (node) => released.add(node))
@@ -82,7 +82,7 @@ it('what is left over later is found while the storage of another node cannot be
   bed.stop()
 })
 
-it('a node whose taints nobody may take away has no second wait begin for the storage of another one', async () => {
+it('a node whose taints cannot be removed does not start a second wait for another node’s storage', async () => {
   let refused = 0
   const bed = createBed(new Set(['b1', 'b2']), () => {
     refused += 1

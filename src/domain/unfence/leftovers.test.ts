@@ -38,13 +38,13 @@ function takeAway(networkFences: () => readonly object[]): ReadonlySet<string> {
   return clean
 }
 
-it('a node whose storage cannot be opened keeps no other one waiting', async () => {
+it('a node that cannot be unblocked at its storage does not delay the others', async () => {
   const closing = { fence: first, node: nodeId('b1'), driver: 'rbd.csi.example.com', fenceClass: 'gone', cidrs: ['192.0.2.11/32'] }
   const clean = takeAway(() => [{ ...newNetworkFence(closing), status: { result: 'Failed', message: 'no such class' } }])
   await vi.waitFor(() => expect([...clean]).toContain('b2'))
 })
 
-it('who may not even list what closes a storage has closed none', async () => {
+it('an agent that may not list NetworkFences assumes that it created none', async () => {
   const clean = takeAway(() => {
     throw errorOf('forbidden', 403)
   })

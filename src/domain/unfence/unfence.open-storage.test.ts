@@ -22,7 +22,7 @@ const openWith = async (classes: readonly string[] | undefined) => {
   return (await openStorage(client, new Set([b1]), exampleFence, {})).get('b1')
 }
 
-it('says that nobody can open a storage whose class is gone, and what to type', async () => {
+it('reports that a block cannot be lifted after its class was deleted, and gives the command', async () => {
   expect(await openWith(['rbd-fence'])).toMatchObject({ isStuck: false })
   expect(await openWith(undefined)).toMatchObject({ isStuck: false })
   const closed = await openWith(['other'])
@@ -31,7 +31,7 @@ it('says that nobody can open a storage whose class is gone, and what to type', 
   expect(closed?.reason).toContain('kubectl delete --wait=false networkfence fence-7-test.b1.rbd')
 })
 
-it('a driver that says nothing for ten seconds is named on the Node: CSI-Addons writes no status where no controller of it runs', async () => {
+it('a driver that writes no status for ten seconds is named on the Node', async () => {
   const replies: (readonly [atMs: number, reply: string])[] = []
   let atMs = 0
   const stopping = new AbortController()

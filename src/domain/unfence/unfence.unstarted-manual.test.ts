@@ -6,8 +6,8 @@ import { judgeUnstarted, unstartedManual } from './unfence.ts'
 const manual = exampleRecord('one', { runStrategy: 'Manual', state: 'held' })
 const nodes = new Set(['b1'])
 
-describe('of the record of a fence', () => {
-  test('an un-fence takes up the Manual VMs that it leaves open', () => {
+describe('in the record of a fence', () => {
+  test('an un-fence selects the Manual VMs that were not started', () => {
     for (const state of ['held', 'waiting', 'ordered'] as const) {
       const open = { ...manual, state }
       expect(unstartedManual([open], nodes)).toEqual([open])
@@ -41,7 +41,7 @@ describe('a Manual VM of a node that was un-fenced', () => {
     expect(judgeUnstarted(manual, vm, exampleVmi('one'))).toBe('later')
   })
 
-  test('is left to whoever has done something with it since', () => {
+  test('is left alone if someone has changed it since', () => {
     expect(judgeUnstarted(manual, vm, exampleVmi('one', { uid: 'another', phase: 'Failed' }))).toBe('leave')
     expect(judgeUnstarted(manual, vm, exampleVmi('one', { phase: 'Succeeded' }))).toBe('leave')
     expect(judgeUnstarted(manual, vm, exampleVmi('one', { phase: 'Failed', isTerminating: true }))).toBe('leave')

@@ -33,7 +33,7 @@ function createBed() {
   }
 }
 
-test('the oldest look that is young enough counts: every kubelet that lives has renewed its Lease since', async () => {
+test('the oldest reading that is recent enough is used, because every live kubelet has renewed its Lease since', async () => {
   const { renewals, lookAt } = createBed()
   await lookAt(0, 'b1')
   expect(renewals.before(b1)).toBe('at 0')
@@ -46,7 +46,7 @@ test('the oldest look that is young enough counts: every kubelet that lives has 
   expect(renewals.before(b1)).toBeUndefined()
 })
 
-test('nobody looks while no fenced node is back, nor at the Leases of others', async () => {
+test('Leases are read only for fenced nodes that have returned', async () => {
   const { renewals, lists, lookAt } = createBed()
   await lookAt(0)
   expect(lists()).toBe(0)

@@ -29,7 +29,7 @@ async function leaveBehind(directory: string): Promise<void> {
   await new Promise((resolve) => server.close(resolve))
 }
 
-test('a directory is held once at most, also when several find at the same time that its holder is gone', async () => {
+test('a directory has at most one holder, even if several processes find a stale lock at once', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'roomfence-lock-'))
   const workers = Array.from({ length: 3 }, () => new Worker(program(directory), { eval: true }))
   const answers = async (): Promise<readonly boolean[]> =>

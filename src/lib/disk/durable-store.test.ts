@@ -53,19 +53,19 @@ describe('a durable store', () => {
     await store.close()
   })
 
-  test('gives back the value saved last', async () => {
+  test('returns the last saved value', async () => {
     await saved(1, 2, 3)
     const store = await openHere()
     expect(store.loaded).toEqual({ kind: 'value', value: { promised: 3 }, generation: 3 })
     await store.close()
   })
 
-  test('keeps the generation before, for operators', async () => {
+  test('keeps the previous generation for operators', async () => {
     await saved(1, 2)
     expect(decodeStateFile(readFileSync(join(directory, 'agent.previous')))).toMatchObject({ generation: 1, value: { promised: 1 } })
   })
 
-  test('writes the newest of all that were saved while it wrote, and resolves them together', async () => {
+  test('writes only the newest of the values that were saved during a write, and resolves them together', async () => {
     const store = await openHere()
     const first = store.save({ promised: 0 })
     await Promise.resolve()
@@ -79,7 +79,7 @@ describe('a durable store', () => {
     expect(decodeStateFile(readFileSync(stateFile()))).toMatchObject({ generation: 2 })
   })
 
-  test('that lost its file says lost, never empty', async () => {
+  test('reports a missing file as lost, not as empty', async () => {
     await saved(1)
     unlinkSync(stateFile())
     expect(await codeOf(openHere())).toBe('lost')
@@ -89,14 +89,14 @@ describe('a durable store', () => {
     await store.close()
   })
 
-  test('does not fall back to the generation before: it lacks promises', async () => {
+  test('does not fall back to the previous generation, which lacks promises', async () => {
     await saved(1, 2)
     unlinkSync(join(directory, 'agent.exists'))
     unlinkSync(stateFile())
     expect(await codeOf(openHere())).toBe('lost')
   })
 
-  test('torn at any byte says corrupt', async () => {
+  test('reports a file that is truncated at any byte as corrupt', async () => {
     await saved(1, 2)
     const whole = readFileSync(stateFile())
     for (let length = 0; length < whole.length; length++) {
@@ -113,13 +113,13 @@ describe('a durable store', () => {
     await expect(openHere()).rejects.toThrow(/agent\.state: its header line is missing\. Next step: do not restore a backup/)
   })
 
-  test('whose content its reader refuses says invalid', async () => {
+  test('reports content that its parser rejects as invalid', async () => {
     await saved(1)
     writeFileSync(stateFile(), encodeStateFile(2, { promised: 'much' }))
     expect(await codeOf(openHere())).toBe('invalid')
   })
 
-  test('ignores a value that was only being written when power went', async () => {
+  test('ignores a value that was still being written at a power loss', async () => {
     await saved(1)
     writeFileSync(join(directory, 'agent.new'), encodeStateFile(2, { promised: 2 }).subarray(0, 40))
     const store = await openHere()
@@ -134,7 +134,7 @@ describe('a durable store', () => {
     expect(await codeOf(openHere().then((again) => again.close()))).toBe('none')
   })
 
-  test('cannot be held by whoever may not write there, as by a name in the abstract namespace of sockets', async () => {
+  test('cannot be locked by a user without write access, such as through an abstract socket', async () => {
     await saved(1)
     const { dev, ino } = statSync(directory)
     const squatter = createServer().listen({ path: `\0roomfence-directory-${dev}-${ino}` })
@@ -170,7 +170,7 @@ describe('a durable store', () => {
     expect(existsSync(join(directory, 'lock'))).toBe(false)
   })
 
-  test('stays with a holder that stands still, however many have asked', async () => {
+  test('stays locked by a stalled holder, however many processes try to open it', async () => {
     const holder = await startHolder()
     holder.kill('SIGSTOP')
     // More than the kernel keeps for a program that answers nobody.
@@ -221,7 +221,7 @@ describe('a disk that fails', () => {
     }
   }
 
-  test('at any step leaves a whole value, the old or the new, and the next save holds', async () => {
+  test('at any step leaves the complete old or new value, and the next save succeeds', async () => {
     await saved(1)
     for (let step = 1; ; step++) {
       const store = await openHere(failing(step, 'EIO'))
@@ -259,7 +259,7 @@ describe('a disk that fails', () => {
     ['ENOSPC', 'no-space'],
     ['EROFS', 'denied'],
     ['EIO', 'io'],
-  ])('with %s says %s and keeps the cause', async (errno, code) => {
+  ])('with %s gives the code %s and keeps the cause', async (errno, code) => {
     const store = await openHere(failing(1, errno))
     await expect(store.save({ promised: 1 })).rejects.toMatchObject({ code, cause: { code: errno } })
     await store.close()
@@ -276,7 +276,7 @@ describe('a record', () => {
     }
   })
 
-  test('comes back as it was written', () => {
+  test('is decoded to the value that was encoded', () => {
     fc.assert(
       fc.property(fc.nat(), fc.jsonValue(), (generation, value) => {
         expect(decodeStateFile(encodeStateFile(generation, value))).toEqual({

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { type Disk, realDisk, replaceFile } from './files.ts'
 
-test('what a file has is on the disk before its name, and its name before anybody counts on it', async () => {
+test('the content is synced before the rename, and the rename before the call returns', async () => {
   const directory = await mkdtemp(join(tmpdir(), 'roomfence-replace-'))
   const file = join(directory, 'settings')
   const done: string[] = []

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { createMetrics, describeAgent } from './metrics.ts'
 
-test('every series says whose it is, those of the process included', async () => {
+test('every series names its node, including the process metrics', async () => {
   const metrics = createMetrics()
   describeAgent(metrics, { node: 'a1', room: 'room-a', version: '1.2.3', commit: '0123abcd', isDryRun: true })
   metrics.roomSurvivable.set({ room: 'room-b' }, 1)

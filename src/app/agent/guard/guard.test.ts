@@ -140,7 +140,7 @@ function watchedNode(directory: string, made: Agent, nowMs = () => 100, elseSecu
 describe('a watchdog', () => {
   const opened: Input = { kind: 'watchdog', timeoutMs: 10_000 }
 
-  test('of a node that boots is opened, stated and petted when its pause is verified, not only with its first permit', async () => {
+  test('of a booting node is opened, stated and petted once the pause is verified, before the first permit', async () => {
     const directory = createDirectory()
     const made = agent('b1', { boot: 'boot2' })
     const node = watchedNode(directory, made)
@@ -176,7 +176,7 @@ describe('a watchdog', () => {
     expect([node.guard.watchdog.isArmed(), node.pets() > 0]).toEqual([true, true])
   })
 
-  test('resets this node for its test in maintenance, and nowhere else', async () => {
+  test('resets the node for a test only in maintenance', async () => {
     const directory = createDirectory()
     const fenced = fencing(first, 'b1')
     const running = watchedNode(createDirectory(), agent('b1'))
@@ -195,7 +195,7 @@ describe('a watchdog', () => {
     expect([node.guard.watchdog.tested().isRunning, node.pets()]).toEqual([true, 0])
   })
 
-  test('that an earlier life has armed is petted on by an agent that restarts while nobody has a permit', async () => {
+  test('that a previous agent armed is still petted after a restart while no node has a permit', async () => {
     const directory = createDirectory()
     let nowMs = 100
     const node = watchedNode(directory, agent('b1'), () => nowMs)
@@ -210,7 +210,7 @@ describe('a watchdog', () => {
     expect([node.guard.watchdog.isArmed(), node.pets() > 0]).toEqual([true, true])
   })
 
-  test('is neither opened nor stated where the agent does not see the pods of its node, permit or not', async () => {
+  test('is neither opened nor stated if the agent cannot see its node’s pods, even with a permit', async () => {
     const directory = createDirectory()
     rmSync(join(directory, 'kubelet', 'pods', OWN_POD_UID), { recursive: true })
     const made = agent('b1')
@@ -225,7 +225,7 @@ describe('a watchdog', () => {
     expect(node.guard.watchdog.isArmed()).toBe(true)
   })
 
-  test('is neither opened nor stated while what is contained is not verified', async () => {
+  test('is neither opened nor stated while the containment is unverified', async () => {
     const directory = createDirectory()
     createPod(directory, 'nobody knows')
     const node = watchedNode(directory, agent('b1', { boot: 'boot2' }))
@@ -236,7 +236,7 @@ describe('a watchdog', () => {
     expect(node.fed).not.toContainEqual(opened)
   })
 
-  test('stays armed when its agent leaves and no majority has acked that, although all is paused', async () => {
+  test('stays armed if no majority has acked the agent’s exit, even though all pods are paused', async () => {
     const directory = createDirectory()
     const node = watchedNode(directory, agent('b1', { boot: 'boot2' }))
     node.guard.contain('pause')
@@ -265,8 +265,8 @@ describe('a watchdog of a virtual machine', () => {
   })
 })
 
-describe('a release that came while the permit was away for a moment', () => {
-  test('is made up for, although the protocol saw no loss and asks for nothing more', async () => {
+describe('a release that arrives during a brief loss of the permit', () => {
+  test('is applied later, although the protocol saw no loss and does not repeat it', async () => {
     const directory = createDirectory()
     const workload = spawn('sleep', ['60'], { detached: true, stdio: 'ignore' })
     endings.push(() => void workload.kill('SIGKILL'))
@@ -347,7 +347,7 @@ test.each([
 })
 
 describe('a kill that could not be verified in time', () => {
-  test('is reported as soon as a later look has verified it, and counts as the proof of the fence', async () => {
+  test('is reported once a later check verifies it, and counts as the proof of the fence', async () => {
     const distrusted: string[] = []
     const { made, guard, fed, removePod } = fencedNode(() => Promise.resolve(void distrusted.push('yes')))
     expect(made.state.process.containment.target).toBe('kill')

@@ -18,7 +18,7 @@ const pod = (name: string, nodeName: string, annotations: Readonly<Record<string
     spec: { nodeName, containers: [{ name: 'one', image: 'one' }] },
   }).metadata.uid
 
-test('what the API server has on this node belongs here; what it has elsewhere or not at all does not', async () => {
+test('a pod counts as bound only if the API server has it on this node', async () => {
   bed = await createFailoverBed()
   const here = pod('here', 'b1')
   const elsewhere = pod('elsewhere', 'a1')
@@ -27,7 +27,7 @@ test('what the API server has on this node belongs here; what it has elsewhere o
   expect(await podsNotBound(bed.client, b1, [here, elsewhere, 'deleted'], signal)).toEqual([elsewhere, 'deleted'])
 })
 
-test('while the API server is away nobody knows, also of a node on which nothing is alive', async () => {
+test('the result is unknown during an API outage, even on a node without running pods', async () => {
   bed = await createFailoverBed()
   await bed.server.faults.refuse()
   await expect(podsNotBound(bed.client, b1, [], signal)).rejects.toMatchObject({ name: 'KubeError' })

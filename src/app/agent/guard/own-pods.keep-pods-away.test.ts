@@ -13,7 +13,7 @@ const taintsOfB1 = () =>
   (bed.store.get('nodes', undefined, 'b1') as { spec?: { taints?: readonly object[] } } | undefined)?.spec?.taints ?? []
 const how = () => ({ client: bed.client, log: createLog('fatal', 'b1'), signal: new AbortController().signal, timeoutMs: 5_000 })
 
-test('a node whose host stops has the taint of the fence to come, before anybody has chosen that', async () => {
+test('a node that shuts down taints itself for the coming fence, before that fence is chosen', async () => {
   bed = await createFailoverBed()
   const made = agent('b1')
   await keepPodsAway({ ...how(), state: () => made.state })
@@ -23,13 +23,13 @@ test('a node whose host stops has the taint of the fence to come, before anybody
   expect(taintsOfB1()).toEqual([{ key: 'roomfence.io/fenced', value: '1', effect: 'NoSchedule' }])
 })
 
-test('a node that others fenced leaves that to them', async () => {
+test('a node that its peers have fenced does not taint itself', async () => {
   bed = await createFailoverBed()
   await keepPodsAway({ ...how(), state: () => agent('b1', { durable: { membership: fencing(first, 'b1') } }).state })
   expect(taintsOfB1()).toEqual([])
 })
 
-test('while the API server is away the node goes all the same', async () => {
+test('the shutdown continues during an API outage', async () => {
   bed = await createFailoverBed()
   await bed.server.faults.refuse()
   const made = agent('b1')

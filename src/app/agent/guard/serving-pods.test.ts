@@ -35,7 +35,7 @@ containment: { kubeletDirectory: ${folder}/kubelet }
 const start = (client: object) =>
   new ServingPods(testEnv({ configuration: configurationOfB1(), client: client as never, signal: stopping.signal }))
 
-test('a pod that serves storage is known to its node by the API server, and is still known when that is away', async () => {
+test('a pod that serves storage is learned from the API server, and remembered during an outage', async () => {
   bed = await createFailoverBed()
   const { store } = bed
   const pod = (name: string, hostPath: string): string => {

@@ -68,7 +68,7 @@ const request = (name: string, change: object = {}): void => {
 const replyOn = (name: string) =>
   bed.store.get('operatorrequests', undefined, name)?.['status'] as { reply: string; text: string; repliedBy: string } | undefined
 
-test('a confirmation on a Fence is accepted there, and then is the proof, also for an agent that was restarted', async () => {
+test('a confirmation on a Fence becomes the proof once it is accepted, and survives an agent restart', async () => {
   storePolicies(bed.store)
   const { confirmed } = reader()
   await writeFence({ nodes: ['b1'], by: 'ada', at: now() })
@@ -79,7 +79,7 @@ test('a confirmation on a Fence is accepted there, and then is the proof, also f
   expect([...confirmed, ...restarted.confirmed]).toEqual(['b1 ada', 'b1 ada'])
 })
 
-test('an accepted one proves nothing of a node that was un-fenced and is fenced anew', async () => {
+test('an accepted confirmation proves nothing after the node is un-fenced and fenced again', async () => {
   storePolicies(bed.store)
   const anew = fencing(unfencing(fencing(first, 'b1', 'b2'), 'b1'), 'b1')
   const at = now()
@@ -93,7 +93,7 @@ test('an accepted one proves nothing of a node that was un-fenced and is fenced 
   expect(confirmed).toEqual(['b2 ada'])
 })
 
-test('a rejected one never acts, whatever becomes of the node; the next one is another', async () => {
+test('a rejected confirmation never takes effect, and the next one is judged separately', async () => {
   storePolicies(bed.store)
   const { made, confirmed, clock } = reader()
   const at = now()
@@ -111,7 +111,7 @@ test('a rejected one never acts, whatever becomes of the node; the next one is a
   await eventually('the next one counts', () => confirmed.length > 0)
 })
 
-test('an OperatorRequest is answered once, and only after that it acts', async () => {
+test('an OperatorRequest is answered once, and takes effect only afterwards', async () => {
   storePolicies(bed.store)
   const { confirmed } = reader(first)
   request('one')
@@ -123,7 +123,7 @@ test('an OperatorRequest is answered once, and only after that it acts', async (
   expect(new Set(confirmed)).toEqual(new Set(['b1,b2 ada']))
 })
 
-test('an accepted one is made again until there is another epoch', async () => {
+test('an accepted request is repeated until the epoch changes', async () => {
   storePolicies(bed.store)
   const { made, confirmed, clock } = reader(first)
   request('one')
@@ -135,7 +135,7 @@ test('an accepted one is made again until there is another epoch', async () => {
   expect(confirmed).toHaveLength(many)
 })
 
-test('what takes a majority is requested until an epoch has it, and then no more', async () => {
+test('a change that needs a majority is requested only until an epoch includes it', async () => {
   storePolicies(bed.store)
   const { made, fed, clock } = reader(first)
   made.state.epoch.carriedUntilMs = Infinity
@@ -151,7 +151,7 @@ test('what takes a majority is requested until an epoch has it, and then no more
   expect(fed.at(-1)).toEqual({ kind: 'suspend-fencing', isSuspended: true, by: 'ada' })
 })
 
-test('an un-fence by request is written on its Nodes, where its checks are answered', async () => {
+test('a requested un-fence is written to its Nodes, which also get the results of its checks', async () => {
   storePolicies(bed.store)
   const { made } = reader()
   made.state.epoch.carriedUntilMs = Infinity
@@ -162,7 +162,7 @@ test('an un-fence by request is written on its Nodes, where its checks are answe
   expect(replyOn('one')).toMatchObject({ reply: 'Accepted' })
 })
 
-test('nothing is believed where nobody checks who wrote it', async () => {
+test('requests are ignored if no admission policy checks their author', async () => {
   const { confirmed } = reader(first)
   request('one')
   await eventually('it is answered', () => replyOn('one') !== undefined)
@@ -170,7 +170,7 @@ test('nothing is believed where nobody checks who wrote it', async () => {
   expect(confirmed).toEqual([])
 })
 
-test('who does not coordinate reads nothing', async () => {
+test('only the coordinator reads requests', async () => {
   let calls = 0
   bed.server.faults.set({ appliesTo: () => ++calls < 0 })
   const { made, clock } = reader()
@@ -180,7 +180,7 @@ test('who does not coordinate reads nothing', async () => {
   expect(calls).toBe(0)
 })
 
-test('a request that cannot be replied to keeps no other from being heard', async () => {
+test('a request whose reply fails does not block the others', async () => {
   storePolicies(bed.store)
   bed.server.faults.set({ answer: { status: 500 }, appliesTo: ({ method, path }) => method === 'PATCH' && path.includes('/broken') })
   request('broken')

@@ -55,7 +55,7 @@ const maintenanceOf = (...nodes: readonly string[]) => ({
 
 const unfence = { kind: 'unfence', rooms: ['b'], nodes: [], isForced: false, by: 'ada' } as const
 
-test('an un-fence is written on all its Nodes, and only then the coordinator looks for it', async () => {
+test('an un-fence is written to all its Nodes before the coordinator checks for it', async () => {
   const { fed, written, options } = await prepared()
   expect(handleRequest(unfence, options)).toMatchObject({ isAccepted: true, nodes: ['b1', 'b2'] })
   await eventually('the coordinator looks', () => written.length > 0)
@@ -63,7 +63,7 @@ test('an un-fence is written on all its Nodes, and only then the coordinator loo
   expect(fed).toEqual([])
 })
 
-test('who asks again for an un-fence reads what the coordinator replied on the Nodes', async () => {
+test('a repeated un-fence request returns the coordinator’s reply from the Nodes', async () => {
   const { written, options } = await prepared()
   expect(handleRequest(unfence, options)).toMatchObject({ text: 'the un-fence of b1, b2 is requested' })
   await eventually('it is written', () => written.length === 1)
@@ -77,7 +77,7 @@ test('who asks again for an un-fence reads what the coordinator replied on the N
   expect(handleRequest(unfence, options)).toMatchObject({ text: 'the un-fence of b1, b2 is requested; rejected: not Ready' })
 })
 
-test('nodes in maintenance are not un-fenced: that is to be ended', async () => {
+test('nodes in maintenance are not un-fenced until the maintenance ends', async () => {
   const { options } = await prepared()
   const fence = fencing(first, 'b1', 'b2')
   const inMaintenance = (...names: readonly string[]) => ({
@@ -94,13 +94,13 @@ test('nodes in maintenance are not un-fenced: that is to be ended', async () => 
   expect(replyOf('b1')).toMatchObject({ isAccepted: true, nodes: ['b2'], text: expect.stringContaining(`${command} b1 --by ada`) })
 })
 
-test('a death that is confirmed is given on, and no Node is touched', async () => {
+test('a confirmed death is passed to the protocol, and no Node is changed', async () => {
   const { fed, written, options } = await prepared()
   handleRequest({ kind: 'confirm-dead', rooms: [], nodes: ['b1'], by: 'ada' }, options)
   expect([fed, written]).toEqual([[{ kind: 'confirm-dead', nodes: ['b1'], by: 'ada' }], []])
 })
 
-test('what is rejected changes nothing', async () => {
+test('a rejected request changes nothing', async () => {
   const { fed, options } = await prepared()
   expect(handleRequest({ ...unfence, rooms: ['c'] }, options)).toMatchObject({ isAccepted: false })
   expect(fed).toEqual([])
@@ -135,7 +135,7 @@ test('a maintenance that would take the last good replica of a volume is rejecte
   expect(handleRequest({ ...maintenance, nodes: ['a2'], isOn: false }, options)).toMatchObject({ isAccepted: true })
 })
 
-test('a maintenance that is in force is accepted again, though its replicas are away for that', async () => {
+test('a repeated maintenance request is accepted, although the node’s replicas are offline', async () => {
   const { options } = await prepared()
   const { state } = agent('a1', { durable: { membership: nextEpoch(first, maintenanceOf('a2')) } })
   state.epoch.carriedUntilMs = Infinity

@@ -13,7 +13,7 @@ const LATER = 10_000
 const ofRoomA = { rooms: ['a'], nodes: [], by: 'ada' }
 
 describe("an operator's confirmation of a room", () => {
-  it('is accepted where votes are missing and nothing was heard, with what comes of it', () => {
+  it('is accepted without a majority if the nodes are silent, and the reply explains the effect', () => {
     expect(replyToConfirmation(agent('b1').state, ofRoomA, LATER)).toEqual({
       isAccepted: true,
       nodes: ['a1', 'a2'],
@@ -21,7 +21,7 @@ describe("an operator's confirmation of a room", () => {
     })
   })
 
-  it('is accepted where a majority is here, too: a brake or a grace may keep silence from fencing them', () => {
+  it('is also accepted with a majority, because a brake or a grace period may prevent the fence', () => {
     const made = agent('b1')
     made.state.epoch.carriedUntilMs = LATER + 1_000
     made.state.epoch.isInstalled = true
@@ -32,7 +32,7 @@ describe("an operator's confirmation of a room", () => {
     })
   })
 
-  it('is the proof where the room is fenced already', () => {
+  it('is the proof if the room is already fenced', () => {
     const made = agent('b1', { durable: { membership: fencing(first, 'a1', 'a2') } })
     expect(replyToConfirmation(made.state, ofRoomA, LATER)).toMatchObject({
       isAccepted: true,
@@ -88,7 +88,7 @@ const permitted = (membership = first) => {
 }
 
 describe('pausing and maintenance', () => {
-  it('need a majority here, and somebody who asks', () => {
+  it('need a local majority and the requester’s name', () => {
     expect(replyToSuspension(agent('b1').state, { isSuspended: true, by: 'ada' }, LATER)).toEqual({
       isAccepted: false,
       reason: 'b1 has no permit: there is no majority here that could choose it',
@@ -102,7 +102,7 @@ describe('pausing and maintenance', () => {
     })
   })
 
-  it('are accepted, with what comes of it', () => {
+  it('are accepted, and the reply explains the effect', () => {
     expect(replyToSuspension(permitted(), { isSuspended: true, by: 'ada' }, LATER)).toMatchObject({
       isAccepted: true,
       text: expect.stringMatching(/Suspending fencing.*freeze mode stands still/),
@@ -117,7 +117,7 @@ describe('pausing and maintenance', () => {
     })
   })
 
-  it('of everybody is rejected: nobody would be left to vote', () => {
+  it('of all nodes is rejected, because no voter would remain', () => {
     expect(replyToMaintenance(permitted(), { rooms: ['a', 'b'], nodes: [], by: 'ada', isOn: true }, LATER)).toEqual({
       isAccepted: false,
       reason: 'nobody would be left to vote: leave one room out',

@@ -11,7 +11,7 @@ const confirmation = { nodes: ['b1'], by: 'ada', at: '2026-01-01T13:59:00+02:00'
 const fenced = () => agent('a1', { durable: { membership: fencing(first, 'b1', 'b2') } })
 
 describe('the confirmation on a Fence', () => {
-  test('is accepted for its nodes while nothing is heard of them', () => {
+  test('is accepted while its nodes are silent', () => {
     expect(replyOnFence(fenced().state, { spec }, confirmation, now)).toMatchObject({ isAccepted: true, nodes: ['b1'] })
   })
 
@@ -35,7 +35,7 @@ describe('the confirmation on a Fence', () => {
     expect(reply).toMatchObject({ isAccepted: false, reason: expect.stringContaining(reason) })
   })
 
-  test('of an earlier fence says nothing of a node that was fenced anew', () => {
+  test('of an earlier fence does not apply to a node that was fenced again', () => {
     const made = agent('a1', { durable: { membership: fencing(fencing(first, 'b2'), 'b1') } })
     expect(replyOnFence(made.state, { spec }, confirmation, now)).toMatchObject({ isAccepted: false })
   })
@@ -47,7 +47,7 @@ describe('an OperatorRequest', () => {
   const replyOf = (state: State, change: Partial<WrittenRequest> = {}) =>
     replyToRequest(state, { ...request, ...change }, now, () => undefined)
 
-  test('that confirms a death is accepted in the present epoch, also where votes are missing', () => {
+  test('that confirms a death is accepted in the current epoch, even without a majority', () => {
     expect(replyOf(agent('a1').state)).toMatchObject({
       isAccepted: true,
       nodes: ['b1', 'b2'],
@@ -67,7 +67,7 @@ describe('an OperatorRequest', () => {
     expect(replyOf(agent('a1').state, change)).toMatchObject({ isAccepted: false, reason: expect.stringContaining(reason) })
   })
 
-  test('is rejected for an epoch that is over, and for one to come by who would know it', () => {
+  test('is rejected for a past epoch, and for a future one by an agent that would know of it', () => {
     const made = fenced()
     expect(replyOf(made.state)).toMatchObject({ isAccepted: false, reason: expect.stringContaining('it is for epoch 0') })
     expect(replyOf(made.state, { epoch: 2 })).toBeUndefined()
@@ -82,7 +82,7 @@ describe('an OperatorRequest', () => {
     ['end-maintenance', { nodes: ['b1'] }, 'Returning b1 to service'],
     ['unfence', { nodes: ['b1'] }, 'b1 not fenced'],
     ['raise-format', {}, 'format 5 is not spoken by a2, b1, b2'],
-  ])('to %s is answered by who has a majority, and left to it by others', (verb, change, text) => {
+  ])('to %s is answered only by an agent with a majority', (verb, change, text) => {
     const { state } = agent('a1')
     const asked = requestOf({ ...asking, rooms: [], verb, ...change })
     const written = { asked, epoch: undefined, clusterId: undefined }

@@ -167,7 +167,7 @@ test.each(['promote', 'release'] as const)(
   },
 )
 
-test('nothing is done without a permit, nor in a dry run, nor by a statement that was overtaken', async () => {
+test('no action is taken without a permit, in a dry run, or on an outdated statement', async () => {
   const made = survivor()
   const { instance, done } = standbyOf()
   const withdrawn = shellOf(made, instance)
@@ -195,7 +195,7 @@ test('nothing is done without a permit, nor in a dry run, nor by a statement tha
   expect(done).toEqual([])
 })
 
-test('an operator lets the primary take writes without the other instance, once the other node has heard of it', async () => {
+test('an operator’s release takes effect once the other node has been told', async () => {
   const made = agent('b1', { durable: { membership: first } })
   made.state.epoch.carriedUntilMs = AT_MS + 5_000
   made.give({ kind: 'tick' }, AT_MS)
@@ -235,7 +235,7 @@ test('an agent that restarts beside the primary does not pause it before it can 
   expect(done).toEqual(['promote'])
 })
 
-test('an instance that was left behind is made anew by what is configured, once, while the other one takes writes', async () => {
+test('an outdated instance is rebuilt once by the configured program, while the other one accepts writes', async () => {
   const membership = unfencing(fencing(first, 'b1'), 'b1')
   const made = agent('b1', { durable: { membership } })
   const { instance, done } = standbyOf()
@@ -255,7 +255,7 @@ test('an instance that was left behind is made anew by what is configured, once,
   expect(readFileSync(join(stateDirectory, 'made-anew'), 'utf8')).toBe('\n')
 })
 
-test('a node that is back does not vote while its instance is old, unless an operator says so', async () => {
+test('a returning node does not vote while its instance is outdated, unless an operator allows it', async () => {
   const membership = unfencing(fencing(first, 'b1'), 'b1')
   const { instance } = standbyOf()
   await instance.act('promote', () => true)
@@ -288,7 +288,7 @@ test('a state file that could not be opened at the start is opened at a later re
   })
 })
 
-test('an instance that ended a moment before its agent had said enough, and one that is silent for longer had not', () => {
+test('the last statement counts if the instance stopped just before its agent, but not after a longer silence', () => {
   const silent = { ...vouched, sequence: 2, role: 'unknown' as const, vouchesFor: null }
   const heard = afterStatement(undefined, vouched, '1', AT_MS)
   expect(afterStatement(heard, silent, '1', AT_MS + 9_000)).toBe(heard)

@@ -14,18 +14,18 @@ describe('a machine is recognised', () => {
     expect(isSameUuid(UUID, OTHER)).toBe(false)
   })
 
-  it('by no UUID that firmware was never given, and by no other text', () => {
+  it('neither by a placeholder UUID nor by other text', () => {
     for (const none of [ZEROS, ZEROS.replaceAll('0', 'F'), '', 'Not Settable']) expect(isSameUuid(none, none)).toBe(false)
   })
 
-  it('by a configured serial number alone, where there is one', () => {
+  it('only by its serial number, if one is configured', () => {
     expect(isMachineOf(node('b1', ZEROS, 'CZ1'), { uuid: UUID, serial: 'CZ1' })).toBe(true)
     expect(isMachineOf(node('b1', UUID, 'CZ1'), { uuid: UUID, serial: 'CZ2' })).toBe(false)
     expect(isMachineOf(node('b1', UUID, ''), { uuid: UUID, serial: '' })).toBe(false)
   })
 })
 
-it('a UUID that is none, or that two nodes have, identifies no node', () => {
+it('an invalid or duplicate UUID identifies no node', () => {
   const all = [node('a1', OTHER), node('b1', UUID), node('b2', SWAPPED), node('b3', ZEROS), node('b4', UUID, 'CZ4')]
   expect(all.map((one) => unknowable(one, all) !== undefined)).toEqual([false, true, true, true, false])
 })
@@ -35,7 +35,7 @@ it('a serial number that was configured for two nodes identifies neither', () =>
   expect(all.map((one) => unknowable(one, all))).toEqual([expect.stringContaining('b2'), expect.stringContaining('b1'), undefined])
 })
 
-it('a machine whose UUID is that of another node is not that for which its serial number was typed', () => {
+it('a configured serial number does not match a machine that has another node’s UUID', () => {
   const machine = { uuid: SWAPPED, serial: 'CZ1' }
   expect(otherOwner(node('b1', OTHER, 'CZ1'), machine, [node('b1', OTHER, 'CZ1'), node('b2', UUID)])).toBe('b2')
   // Where firmware gave both the same, the serial number is what tells them apart.

@@ -29,7 +29,7 @@ it('reads each machine of a chassis, with its own credentials for each request',
   expect(server.authorization).toBe(`Basic ${Buffer.from('fence:p:w').toString('base64')}`)
 })
 
-describe('an answer is an error, soon, when', () => {
+describe('a request fails quickly when', () => {
   it.each([
     ['there is none', () => undefined],
     ['it has half of what it promised', (response) => void response.writeHead(200, { 'content-length': '100' }).write('{"PowerState"')],
@@ -50,7 +50,7 @@ describe('an answer is an error, soon, when', () => {
   })
 })
 
-it('the password goes to no other host, whatever an answer says', async () => {
+it('the password is never sent to another host', async () => {
   const other = await startBmcServer()
   server.answers.set(`GET ${ONE}`, (response) => json(response, {}, 302, { location: `${other.url}${ONE}` }))
   await expect(bmc.system(ONE)).rejects.toThrow('another host')
@@ -65,10 +65,10 @@ const createdSystem = async () => {
   return bmc.system(ONE)
 }
 
-describe('an order to switch off', () => {
+describe('a power-off command', () => {
   const order = async () => bmc.reset(await bmc.system(ONE), 'ForceOff')
 
-  it('is accepted, refused, or open where nobody knows whether it comes', async () => {
+  it('is accepted, refused, or open if its outcome is unknown', async () => {
     expect(await order()).toEqual({ kind: 'accepted' })
     for (const status of [400, 401, 409]) {
       server.answers.set(`POST ${RESET}`, (response) => json(response, { error: 'off already' }, status))
@@ -80,7 +80,7 @@ describe('an order to switch off', () => {
     expect(await order()).toEqual({ kind: 'open' })
   })
 
-  it.each([412, 428])('says which state of the machine it means when the BMC answers %s without that', async (status) => {
+  it.each([412, 428])('is repeated with an ETag if the BMC answers %s', async (status) => {
     server.systems = { one: systemOf('one', { '@odata.etag': 'W/"7"' }) }
     server.answers.set(`POST ${RESET}`, (response, request) => json(response, {}, request.headers['if-match'] === 'W/"7"' ? 200 : status))
     expect(await order()).toEqual({ kind: 'accepted' })
@@ -108,7 +108,7 @@ describe('an order to switch off', () => {
   )
 })
 
-it('a BMC is busy while a reset of it is not over', async () => {
+it('a BMC is busy while a reset task is pending', async () => {
   expect(await bmc.isBusy()).toBe(false)
   const [tasks, task] = ['/redfish/v1/TaskService/Tasks', '/redfish/v1/TaskService/Tasks/7']
   server.answers.set(`GET ${tasks}`, (response) => json(response, { Members: [{ '@odata.id': task }] }))
@@ -124,7 +124,7 @@ it('a BMC is busy while a reset of it is not over', async () => {
   }
 })
 
-it('what a BMC has left to do may stand on a later page, at either end', async () => {
+it('pending tasks are found on later pages, at either end of the list', async () => {
   const tasks = '/redfish/v1/TaskService/Tasks'
   const taskOf = (id: number): string => `${tasks}/${id}`
   const page = (from: number, next?: string) => ({

@@ -47,21 +47,21 @@ describe('a volume is held when the only replica of the survivors', () => {
   it('is in the lost room', () => expect(judged([replica('b1'), replica('b2')]).data).toBe('stale'))
 })
 
-describe('what Longhorn says after the fence began', () => {
-  it('makes no replica current that was not: it forgets that one had failed when it starts from it', () => {
+describe('Longhorn’s state after the fence began', () => {
+  it('does not make a stale replica current, because Longhorn clears the failure when it starts from that replica', () => {
     const answer = judged([replica('a1', { failedAt: '2026-01-02T00:00:00Z' })], undefined, [replica('a1')])
     expect(answer).toEqual({ data: 'stale', reason: 'the replica on a1 failed at 2026-01-02T00:00:00Z' })
     expect(judged([replica('a1', { healthyAt: '' })], undefined, [replica('a1'), replica('a2')]).reason).toContain('a2 was made since')
   })
 
-  it('counts against one that was current, and has failed or gone since', () => {
+  it('disqualifies a current replica that has since failed or been removed', () => {
     expect(judged([replica('a1')], undefined, [replica('a1', { failedAt: '2026-01-03T00:00:00Z' })]).data).toBe('stale')
     expect(judged([replica('a1')], undefined, [replica('b1')]).data).toBe('stale')
   })
 })
 
-describe('what an engine says counts', () => {
-  it('only while its node lives: on a dead one it is old', () => {
+describe('an engine’s report counts', () => {
+  it('only while its node is alive', () => {
     expect(judged([replica('a1')], seenOf([engine()], ['b1'])).data).toBe('unknown')
     const seen = seenOf([engine({ modes: { 'vol-r-a1': 'WO' } })])
     noteModes(seen, [engine()], () => false)

@@ -32,7 +32,7 @@ async function warningsOf(code: 'forbidden' | 'not-found'): Promise<readonly str
   return warnings
 }
 
-it('a right that is missing is logged once, before a fence needs it', async () => {
+it('a missing permission is logged once, before a fence needs it', async () => {
   expect(await warningsOf('forbidden')).toEqual([expect.stringContaining('resources: ["engines"]')])
   expect(await warningsOf('not-found')).toEqual([])
 })
@@ -79,7 +79,7 @@ const volumesOf = (client: KubeClient, hasSeen: boolean) => {
   return new LonghornVolumes(testEnv({ client, state: () => made.state, nowMs: () => 0, log }))
 }
 
-it('an agent that was started in the middle of a fence goes on with what the Fence says', async () => {
+it('an agent that starts during a fence uses the record in the Fence', async () => {
   const longhorn = createLonghorn()
   const before = volumesOf(longhorn.client, true)
   before.review()
@@ -99,7 +99,7 @@ it('an agent that was started in the middle of a fence goes on with what the Fen
   expect((await after.forFence({ ...exampleFence, id: 'fence-8' }, longhorn.client).isDataCurrent('pvc-1')).data).toBe('unknown')
 })
 
-it('what one agent does not know of a volume is added by the next', async () => {
+it('the next agent adds the volumes that the first one did not record', async () => {
   const longhorn = createLonghorn()
   const other = { ...atFence, volume: 'pvc-2', name: 'pvc-2-r-a' }
   longhorn.fences['fence-7'] = { longhorn: [other] }

@@ -50,7 +50,7 @@ function createBed() {
   return { stored, create, looks, isProved, remove, names: () => stored.map(({ metadata }) => metadata.name) }
 }
 
-it('a storage that Rook opens between two looks is closed again, once for each time', async () => {
+it('a block that Rook lifts between two checks is restored, once each time', async () => {
   const bed = createBed()
   await bed.create('', newNetworkFence(closing))
   const [own = ''] = bed.names()
@@ -69,7 +69,7 @@ it('a storage that Rook opens between two looks is closed again, once for each t
   expect(bed.names()).toEqual([own, `${own}.again-2`, `${own}.again-3`])
 })
 
-it('it is closed again only when nobody opens it any more, and not for a node that is back', async () => {
+it('a block is restored only after the unblocking has finished, and not for a node that has returned', async () => {
   const bed = createBed()
   await bed.create('', newNetworkFence(closing))
   bed.stored.push({ ...rooks, spec: { fenceState: 'Unfenced', cidrs } })

@@ -110,7 +110,7 @@ it('a late un-fence from an earlier fence does not open the storage to a node th
   expect(fences).toMatchObject([{ spec: { fenceState: 'Unfenced' } }, { spec: { fenceState: 'Unfenced' } }])
 })
 
-it('a driver with a volume on another storage than that of its class proves nothing', async () => {
+it('a block proves nothing if its driver has a volume on a storage system outside its class', async () => {
   const { fences, answer, unnamed } = createBed({ clusterID: 'two' })
   expect(await unnamed()).toEqual([expect.stringContaining('does not cover all volumes of rbd.csi.ceph.com: pv-1')])
   expect(await answer()).toMatchObject({
@@ -120,7 +120,7 @@ it('a driver with a volume on another storage than that of its class proves noth
   expect(fences).toEqual([])
 })
 
-it('what is under way while the storage closes gets its time', async () => {
+it('the proof waits for writes that were in flight when the block took effect', async () => {
   expect(await createBed().residueMs()).toBe(defaultTimings.ioResidueMs)
 })
 
