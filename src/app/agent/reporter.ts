@@ -5,8 +5,7 @@ import { expectedTimeoutMs } from '../../domain/containment/watchdog.ts'
 import { instanceNodesOf } from '../../domain/datastore/runtime/voting.ts'
 import { networkFenceRules } from '../../domain/failover/executor/rbac.ts'
 import { isAnyClosed } from '../../domain/failover/fence/network-fence.ts'
-import { nodeView } from '../../lib/kubernetes/node.ts'
-import { paths } from '../../lib/kubernetes/resources.ts'
+import { readNode } from '../../lib/kubernetes/node.ts'
 import { wallMs } from '../../lib/time/clock.ts'
 import { type CheckResult, type Finding, warn } from '../../report/check.ts'
 import { type AgentFacts, roomLosses } from '../../report/conditions/agent-facts.ts'
@@ -182,7 +181,7 @@ export class Reporter {
     const findings: Finding[] = []
     const guard = bootGuardMismatch(configuration, process.argv[1] ?? '')
     if (guard !== undefined) findings.push(bootGuardLeftover(configuration.node, guard))
-    const reading = plainClient.get(paths.node(configuration.node), { timeoutMs: API_TIMEOUT_MS }).then(nodeView, () => undefined)
+    const reading = readNode(plainClient, configuration.node, { timeoutMs: API_TIMEOUT_MS }).catch(() => undefined)
     const stored = await Promise.all([
       readStored(plainClient, namespace, { timeoutMs: API_TIMEOUT_MS }).catch((error: unknown) => {
         findings.push(warn(`the cluster's objects could not be read: ${String(error)}`, 'repeat the check when the API server answers'))

@@ -4,7 +4,7 @@
  * A watch can lag, or deliver nothing while its API server is down. A read that a safety rule depends on therefore goes to the API server
  * directly, and says so. Pods are not here, because they are read only by node or page by page.
  */
-import type { KubeClient } from './client.ts'
+import type { KubeClient, ListOptions } from './client.ts'
 import { virtualMachineInstanceView, virtualMachineView } from './kubevirt.ts'
 import { nodeView } from './node.ts'
 import { paths } from './resources.ts'
@@ -18,6 +18,8 @@ export type Subscription<T> = Pick<Collection<T>, 'items' | 'isFresh' | 'relist'
 
 /** Runs while it has a subscriber. */
 class SharedWatch<T extends { readonly name: string; readonly namespace?: string }> {
+  /** The watch has failed since its last list, so it may have missed changes. */
+  isOutdated = false
   readonly #source: Pick<CollectionOptions<T>, 'client' | 'path' | 'project'>
   readonly #subscribers = new Set<Listener<T> & { isFresh: boolean }>()
   #collection: Collection<T> | undefined
@@ -45,6 +47,13 @@ class SharedWatch<T extends { readonly name: string; readonly namespace?: string
     }
   }
 
+  /** For a reader that tolerates lag. It calls the API server only if no working watch has the items. */
+  async list(options: Omit<ListOptions<T>, 'project' | 'labelSelector' | 'fieldSelector'> = {}): Promise<readonly T[]> {
+    const { client, path, project } = this.#source
+    if (this.#collection?.isFresh() === true && !this.isOutdated) return [...this.#items.values()]
+    return (await client.list(path, { project, ...options })).items
+  }
+
   #restart(): void {
     this.#collection?.stop()
     const collection: Collection<T> = startCollection({
@@ -53,6 +62,7 @@ class SharedWatch<T extends { readonly name: string; readonly namespace?: string
       onChange: (change) => {
         if (collection !== this.#collection) return
         this.#items = collection.items()
+        this.isOutdated &&= change.type !== 'listed'
         // A listener may subscribe, and that subscriber must wait for its own list.
         for (const subscriber of Array.from(this.#subscribers)) {
           subscriber.isFresh = true
@@ -60,6 +70,7 @@ class SharedWatch<T extends { readonly name: string; readonly namespace?: string
         }
       },
       onEnding: (ending, error) => {
+        this.isOutdated ||= ending !== 'closed' && ending !== 'absent' && ending !== 'throttled'
         for (const { onEnding } of this.#subscribers) onEnding?.(ending, error)
       },
     })

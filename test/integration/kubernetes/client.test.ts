@@ -247,6 +247,24 @@ describe('the cluster cache', () => {
     await eventually('the second list', () => second.isFresh())
     expect([...second.items().keys()]).toEqual(['new', 'old'])
   })
+
+  test('answers a list from a working watch, and otherwise from the API server', async () => {
+    const outage = new AbortController()
+    // The watch of this cache misses every change to a Node, so an answer shows where it came from.
+    const lines: KubeClient['lines'] = (_, signal) => client.lines(`${paths.pods}?watch=true`, AbortSignal.any([signal, outage.signal]))
+    const { nodes } = new ClusterCache({ ...client, lines })
+    const names = async (): Promise<readonly string[]> => (await nodes.list()).map(({ name }) => name)
+    await client.create(paths.nodes, node('n1'))
+    expect(await names(), 'without a watch').toEqual(['n1'])
+    const subscription = nodes.subscribe()
+    open.push(subscription)
+    await eventually('the first list', () => subscription.isFresh())
+    await client.create(paths.nodes, node('n2'))
+    expect(await names(), 'with a watch').toEqual(['n1'])
+    outage.abort()
+    await eventually('the watch fails', () => nodes.isOutdated)
+    expect(await names(), 'after its failure').toEqual(['n1', 'n2'])
+  })
 })
 
 describe('a collection', () => {

@@ -77,8 +77,8 @@ async function readLeases({ client, state, feed, signal }: Env, wanted: readonly
 }
 
 /** Their addresses may have changed (docs/protocol/membership.md, "Addresses"). */
-async function readSilentAgents({ client, state, nowMs }: Env) {
-  return agentsOn(await listNodes(client)).flatMap(({ node, addresses }) => (isHeard(state(), node, nowMs()) ? [] : { node, addresses }))
+async function readSilentAgents({ cluster, state, nowMs }: Env) {
+  return agentsOn(await cluster.nodes.list()).flatMap(({ node, addresses }) => (isHeard(state(), node, nowMs()) ? [] : { node, addresses }))
 }
 
 /** During maintenance the room follows the label. The node may have been off when that began, so the label is polled. */

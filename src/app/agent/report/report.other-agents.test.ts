@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest'
 import { agent, first } from '../../../../test/support/protocol-states.ts'
+import { ClusterCache } from '../../../lib/kubernetes/cache.ts'
 import { Introduction } from '../genesis/introduce.ts'
 import { readOtherAgents } from './report.ts'
 
@@ -23,7 +24,7 @@ const readerOf = (list: (path: string, options: { project: (object: unknown) => 
   readOtherAgents({
     ...clocks,
     isoTime: () => new Date(WALL_MS).toISOString(),
-    client: { list },
+    cluster: new ClusterCache({ list } as never),
     state: () => ({ process: { isApiReachable: true } }),
   } as never)
 

@@ -4,8 +4,6 @@ import type { Storage } from '../../../domain/drbd/runtime/storage.ts'
 import type { Env } from '../../../domain/env.ts'
 import type { Fence, Stall } from '../../../domain/failover/fence/fence.ts'
 import type { Incident } from '../../../domain/failover/outcome/losses.ts'
-import { nodeView } from '../../../lib/kubernetes/node.ts'
-import { paths } from '../../../lib/kubernetes/resources.ts'
 import { cachedFor } from '../../../lib/time/poll.ts'
 import type { AgentFacts, ClusterCount, OtherAgent } from '../../../report/conditions/agent-facts.ts'
 import { checkAll } from '../../../report/conditions/catalogue.ts'
@@ -152,10 +150,10 @@ export class Report {
 const UNPUBLISHED_VERSION = '0.1.0'
 
 /** What `roomfence status` shows of the other agents during an upgrade. Empty if their Nodes cannot be read at once. */
-export async function readOtherAgents({ client, state, nowMs, isoTime, signal }: Env): Promise<readonly OtherAgent[]> {
+export async function readOtherAgents({ cluster, state, nowMs, isoTime, signal }: Env): Promise<readonly OtherAgent[]> {
   if (!state().process.isApiReachable) return []
-  const nodes = await client.list(paths.nodes, { project: nodeView, signal, timeoutMs: AGENTS_TIMEOUT_MS }).catch(() => undefined)
-  return agentsOn(nodes?.items ?? []).map(({ node, version = UNPUBLISHED_VERSION, raisesFormatAt }) => ({
+  const nodes = await cluster.nodes.list({ signal, timeoutMs: AGENTS_TIMEOUT_MS }).catch(() => [])
+  return agentsOn(nodes).map(({ node, version = UNPUBLISHED_VERSION, raisesFormatAt }) => ({
     node,
     version,
     raisesFormatAtMs: raisesFormatAt === undefined ? undefined : nowMs() + raisesFormatAt * 1_000 - Date.parse(isoTime()),

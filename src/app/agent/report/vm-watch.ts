@@ -9,8 +9,7 @@ import type { VmInventory } from '../../../domain/failover/outcome/vm-outcome.ts
 import { kindOf } from '../../../domain/failover/plan/record.ts'
 import type { Subscription } from '../../../lib/kubernetes/cache.ts'
 import type { VirtualMachineInstanceView } from '../../../lib/kubernetes/kubevirt.ts'
-import { paths } from '../../../lib/kubernetes/resources.ts'
-import { persistentVolumeView, resourceOfHandle } from '../../../lib/kubernetes/volumes.ts'
+import { resourceOfHandle } from '../../../lib/kubernetes/volumes.ts'
 import { Poll } from '../../../lib/time/poll.ts'
 
 /** Long enough for a fence that waits for an operator or for an API server. */
@@ -30,8 +29,6 @@ export class VmWatch {
   #stopped: EarlyVm[] = []
   #version = 0
   #isVolumeMissing = false
-  /** The watch has failed since the last list. */
-  #isOutdated = false
   #relistedAtMs = -Infinity
 
   constructor(env: Env) {
@@ -50,18 +47,14 @@ export class VmWatch {
     const { cluster, signal, nowMs } = this.#env
     if (signal.aborted) return
     this.#watch ??= cluster.vmis.subscribe({
-      onEnding: (ending) => {
-        this.#isOutdated ||= ending !== 'closed' && ending !== 'absent' && ending !== 'throttled'
-      },
       onChange: ({ item }) => {
-        if (!item) this.#isOutdated = false
         const current = this.#watch?.items() ?? new Map<string, VirtualMachineInstanceView>()
         for (const name of item ? [fullName(item)] : new Set([...this.#instances.keys(), ...current.keys()]))
           this.#update(name, current.get(name), item !== undefined)
         this.#version += 1
       },
     })
-    if (this.#isOutdated && nowMs() - this.#relistedAtMs >= RELIST_MIN_INTERVAL_MS) {
+    if (cluster.vmis.isOutdated && nowMs() - this.#relistedAtMs >= RELIST_MIN_INTERVAL_MS) {
       this.#relistedAtMs = nowMs()
       this.#watch.relist()
     }
@@ -71,7 +64,7 @@ export class VmWatch {
   /** Undefined until the first list. */
   inventory(): VmInventory | undefined {
     return this.#watch?.isFresh() === true
-      ? { instances: this.#instances, resources: this.#resources, isOutdated: this.#isOutdated }
+      ? { instances: this.#instances, resources: this.#resources, isOutdated: this.#env.cluster.vmis.isOutdated }
       : undefined
   }
 
@@ -111,13 +104,10 @@ export class VmWatch {
   }
 
   async #readVolumes(): Promise<void> {
-    const { client, signal } = this.#env
-    const project = (object: unknown): readonly [string, string] | undefined => {
-      const { claim, handle } = persistentVolumeView(object)
-      return claim && [fullName(claim), resourceOfHandle(handle)]
-    }
+    const { cluster, signal } = this.#env
     const version = this.#version
-    this.#resources = new Map((await client.list(paths.persistentVolumes, { project, limit: VOLUMES_PAGE, signal })).items)
+    const volumes = await cluster.volumes.list({ limit: VOLUMES_PAGE, signal })
+    this.#resources = new Map(volumes.flatMap(({ claim, handle }) => (claim ? [[fullName(claim), resourceOfHandle(handle)]] : [])))
     // Only an instance that changed during the read can have a volume that another read would find.
     this.#isVolumeMissing = version !== this.#version && [...this.#instances.values()].some((instance) => this.#lacksVolume(instance))
   }

@@ -2,7 +2,7 @@
 import { ClusterCache, type Listener } from '../../../lib/kubernetes/cache.ts'
 import type { CallOptions, KubeClient } from '../../../lib/kubernetes/client.ts'
 import { isKubeError, type KubeError } from '../../../lib/kubernetes/errors.ts'
-import { nodeView } from '../../../lib/kubernetes/node.ts'
+import type { NodeView } from '../../../lib/kubernetes/node.ts'
 import { podView, unboundPodView } from '../../../lib/kubernetes/pod.ts'
 import { createSharing, listAt, textAt } from '../../../lib/kubernetes/reading.ts'
 import { fullNameOf, type LeaseView, leaseView, paths } from '../../../lib/kubernetes/resources.ts'
@@ -33,6 +33,7 @@ const PROBLEMS: readonly WatchEnding[] = ['refused', 'broken', 'throttled', 'gar
 export class Observation {
   readonly #options: ObservationOptions
   readonly #watches
+  readonly #isFenced: (node: NodeView) => boolean
   /** The code of the last read error, by path. */
   readonly #errors = new Map<string, string>()
   #leases: readonly LeaseView[] | undefined
@@ -47,11 +48,9 @@ export class Observation {
     const watch = <T extends { readonly uid: string }>(path: string, project: (object: unknown) => T | undefined, selector = {}) =>
       startCollection<T>({ client, path, project, keyOf: ({ uid }) => uid, ...selector, ...this.#listener(path) })
     this.#options = options
+    this.#isFenced = ({ name }) => nodes.includes(name)
     this.#watches = {
-      nodes: watch(
-        paths.nodes,
-        only(nodeView, ({ name }) => nodes.includes(name)),
-      ),
+      nodes: cluster.nodes.subscribe(this.#listener(paths.nodes, this.#isFenced)),
       pods: nodes.map((node) => watch(paths.pods, (pod) => podView(pod, share), { fieldSelector: `spec.nodeName=${node}` })),
       unbound: watch(paths.pods, unboundPodView, { fieldSelector: 'spec.nodeName=' }),
       volumes: cluster.volumes.subscribe(this.#listener(paths.persistentVolumes)),
@@ -73,7 +72,7 @@ export class Observation {
   snapshot(recorded: FenceStatus, since: string): Snapshot {
     const { nodes, pods, unbound, volumes, attachments, vms, vmis } = this.#watches
     return {
-      nodes: new Map([...nodes.items().values()].map((node) => [node.name, node])),
+      nodes: new Map([...nodes.items()].filter(([, node]) => this.#isFenced(node))),
       pods: pods.flatMap((watch) => [...watch.items().values()]),
       unbound: [...unbound.items().values()].filter((pod) => pod.createdAt >= since),
       volumes: volumes.items(),
@@ -122,11 +121,11 @@ export class Observation {
     return Object.values(this.#watches).flat()
   }
 
-  #listener(path: string): Listener<unknown> {
+  #listener<T>(path: string, matters: (item: T) => boolean = () => true): Listener<T> {
     return {
-      onChange: ({ type }) => {
+      onChange: ({ type, item }) => {
         if (type === 'listed') this.#errors.delete(path)
-        this.#options.onChange()
+        if (item === undefined || matters(item)) this.#options.onChange()
       },
       onEnding: (ending, error) => {
         if (error !== undefined && PROBLEMS.includes(ending)) this.#onError(path, error)
@@ -195,7 +194,7 @@ async function readMedik8s(client: KubeClient, call: CallOptions): Promise<Medik
 const LOOK_EVERY_MS = 50
 const SEEN_TIMEOUT_MS = 8_000
 
-/** Rejects if the cluster cannot be read. */
+/** Rejects if the cluster cannot be read. It has its own cache, because a subscription would restart the agent's watches. */
 export async function rehearsalSnapshot(client: KubeClient, nodes: readonly string[], signal: AbortSignal): Promise<Snapshot> {
   const missing: string[] = []
   const onNotSeen = (path: string, reason: string): void => void missing.push(`${path}: ${reason}`)
