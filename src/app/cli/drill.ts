@@ -1,8 +1,8 @@
 /** The text output of `roomfence drill`. Pure. */
-import { firstNames } from '../../consensus/protocol/reasons.ts'
+import { firstNames, roomText } from '../../consensus/protocol/reasons.ts'
 import { fullName } from '../../domain/failover/fence/names.ts'
 import { fitText } from '../../domain/scheduling/capacity.ts'
-import { adviceLines, roomText } from '../../report/conditions/columns.ts'
+import { adviceLines } from '../../report/conditions/columns.ts'
 import type { Drill } from '../agent/queries/drill.ts'
 
 const MAX_NAMES = 20

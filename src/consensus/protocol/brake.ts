@@ -3,6 +3,7 @@ import type { Suspects } from './contact.ts'
 import { formatOf } from './formats.ts'
 import type { NodeId, Room } from './ids.ts'
 import { consentedNodes, type Member, type Membership, memberOf } from './membership.ts'
+import { roomText } from './reasons.ts'
 import { lostWithRooms } from './rejoin.ts'
 
 export interface Braked {
@@ -62,7 +63,7 @@ export function isBeyondBrake(membership: Membership, node: NodeId, share: numbe
 }
 
 export const brakeText = ({ room, fenced, members, share, nodes }: Braked): string =>
-  `${fenced} of ${members} nodes of room ${room}, which lives, would be fenced one by one, and failover.maxFencedShareOfRoom is ${share}; ${whereOff(nodes)}`
+  `${fenced} of ${members} nodes of ${roomText(room)}, which lives, would be fenced one by one, and failover.maxFencedShareOfRoom is ${share}; ${whereOff(nodes)}`
 
 /** The command that ends a wait for an operator. */
 export const whereOff = (nodes: readonly NodeId[]): string => `if they are off: roomfence confirm-dead --node ${nodes.join(',')} --by NAME`

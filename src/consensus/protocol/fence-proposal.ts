@@ -7,6 +7,7 @@ import { isOutnumbered } from './cut-off.ts'
 import type { NodeId } from './ids.ts'
 import { type Confirmation, type Member, type Membership, nextEpoch, withStanding } from './membership.ts'
 import type { Advice } from '../../lib/problem.ts'
+import { roomText } from './reasons.ts'
 import { hasMajority } from './running.ts'
 import { timeoutFactor } from './slow-saves.ts'
 import { isFresh, type State } from './state.ts'
@@ -48,7 +49,7 @@ function lostNodes(state: State, now: Membership, silent: Suspects, nowMs: numbe
   const nodes = isForSilence ? fenceable(state, now, silent) : (confirmed?.nodes ?? [])
   if (nodes.length === 0) return undefined
   const named = confirmed?.nodes.filter((node) => nodes.includes(node)) ?? []
-  const who = isForSilence && silent.rooms.length > 0 ? `room ${silent.rooms.join(', ')}` : nodes.join(', ')
+  const who = isForSilence && silent.rooms.length > 0 ? roomText(silent.rooms.join(', ')) : nodes.join(', ')
   return {
     nodes,
     reason: isForSilence ? `${who} silent on every path` : `${who} dead, as ${confirmed?.by} confirmed`,
@@ -158,7 +159,7 @@ function awaitedNodes(state: State, now: Membership, nowMs: number): { readonly 
   const isOpen = ({ node, standing }: Member): boolean => node !== self.node && standing !== 'fenced'
   if (isWaitingForRooms(state, nowMs) && listenedMs >= timings.detectMs) {
     const rooms = unheardRooms(state, now)
-    const reason = `${self.node} booted and has not heard room ${rooms.join(', ')}, which may go on by itself: nothing runs here before it is heard or fenced`
+    const reason = `${self.node} booted and has not heard ${roomText(rooms.join(', '))}, which may go on by itself: nothing runs here before it is heard or fenced`
     return { nodes: now.members.filter((member) => isOpen(member) && rooms.includes(member.room)).map(({ node }) => node), reason }
   }
   const nodes =

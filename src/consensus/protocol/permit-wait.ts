@@ -5,7 +5,7 @@ import { coordinator, signOfLife } from './contact.ts'
 import { whyNotUnderstood } from './formats.ts'
 import type { Room } from './ids.ts'
 import { type Member, type Membership, nodeVoter, witnessVoter } from './membership.ts'
-import { firstNames } from './reasons.ts'
+import { firstNames, roomText } from './reasons.ts'
 import type { Advice } from '../../lib/problem.ts'
 import { hasPermit, isAcked, mustKill } from './running.ts'
 import { isInQuarantine, type State } from './state.ts'
@@ -91,7 +91,7 @@ function aboutSilentNodes(state: State, membership: Membership, reason: string, 
     }
   const rooms = wholeRooms(membership, silent)
   const confirm = `only if they are off for good: roomfence confirm-dead ${rooms.length > 0 ? `--room ${rooms.join(',')}` : `--node ${nodes.join(',')}`} --by NAME`
-  const who = rooms.length > 0 ? `room ${rooms.join(', ')}` : firstNames(nodes)
+  const who = rooms.length > 0 ? roomText(rooms.join(', ')) : firstNames(nodes)
   if (isWitnessUntaught(state)) return { reason, next: `bring back one more node of ${who}; ${confirm}` }
   const next = `inspect ${who} first, because they may be running. Start them, or fix the links to them; ${confirm}`
   if (isWitnessInReach(state, nowMs) || state.process.isApiReachable) return { reason, next }

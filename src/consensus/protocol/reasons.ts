@@ -11,3 +11,6 @@ export type YesOrNo<Is extends string, Yes = unknown, No = unknown> =
 
 export const firstNames = (names: readonly string[], most = 5): string =>
   `${names.slice(0, most).join(', ')}${names.length > most ? ` and ${names.length - most} more` : ''}`
+
+/** Most sites have the word in the name already. */
+export const roomText = (room: string): string => (/room/i.test(room) ? room : `room ${room}`)

@@ -17,6 +17,7 @@ import {
   votesOf,
 } from './membership.ts'
 import { openOrder, orderJustOver } from './power-orders.ts'
+import { roomText } from './reasons.ts'
 import type { State } from './state.ts'
 import { maxFenceMs } from './timings.ts'
 
@@ -86,7 +87,7 @@ function stagedVeto(state: State, now: Membership, next: Membership, nowMs: numb
     const silences = nodes.map(({ node }) => silentMs(node))
     return Math.min(...silences) > 2 * timings.heartbeatMs && Math.max(...silences) <= maxFenceMs(timings)
   })
-  return falling && `room ${falling.room} is falling silent: if it is lost, it is fenced first, and whole`
+  return falling && `${roomText(falling.room)} is falling silent: if it is lost, it is fenced first, and whole`
 }
 
 /** An un-fence needs the node's current statement of a kill for its fence. A vote needs its replicas to be in sync. */
@@ -118,7 +119,7 @@ function roomVoteVeto(now: Membership, next: Membership): string | undefined {
   for (const room of new Set(next.members.map((member) => member.room))) {
     const voters = votersOf(next, room)
     if (voters > 0 && votersOf(now, room) === 0 && !maySpeakForRoom(next.members, room, voters))
-      return `room ${room} votes again when more than half of its nodes are back and in sync, not with ${voters}`
+      return `${roomText(room)} votes again when more than half of its nodes are back and in sync, not with ${voters}`
   }
   return undefined
 }

@@ -20,6 +20,3 @@ export function inColumns(rows: readonly (readonly string[])[]): readonly string
 }
 
 export const secondsAgo = (atMs: number, nowMs: number): string => `${Math.round((nowMs - atMs) / 1000)} s ago`
-
-/** Most sites have the word in the name already. */
-export const roomText = (room: string): string => (/room/i.test(room) ? room : `room ${room}`)

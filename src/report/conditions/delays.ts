@@ -1,4 +1,5 @@
 /** What a site's settings add to the downtime of its VMs. `check` and `drill` both print it. Pure. */
+import { roomText } from '../../consensus/protocol/reasons.ts'
 import { proofTimesOf } from '../../consensus/protocol/state.ts'
 import { hostSilenceMs, silentAfterMs } from '../../consensus/protocol/timings.ts'
 import type { Advice } from '../../lib/problem.ts'
@@ -66,6 +67,6 @@ export function controllersInOneRoom(pods: readonly { readonly name: string; rea
     if (program === undefined || room === undefined || copies.some((copy) => copy.room !== room)) return []
     const { reason, next } = LOSSES[program] ?? ANY_LOSS
     const which = copies.length === 1 ? 'the only copy' : `all ${copies.length} copies`
-    return [{ reason: `${which} of ${program} in room ${room}: ${reason}`, next }]
+    return [{ reason: `${which} of ${program} in ${roomText(room)}: ${reason}`, next }]
   })
 }

@@ -3,7 +3,7 @@
  * its JSON, the page, the metrics and the published ConfigMap only render it. Pure.
  */
 import { nodeProof } from '../../consensus/protocol/proof.ts'
-import { firstNames } from '../../consensus/protocol/reasons.ts'
+import { firstNames, roomText } from '../../consensus/protocol/reasons.ts'
 import { hasPermit } from '../../consensus/protocol/running.ts'
 import { maxFenceMs } from '../../consensus/protocol/timings.ts'
 import type { Stall } from '../../domain/failover/fence/fence.ts'
@@ -13,7 +13,7 @@ import type { Protection } from '../../domain/failover/outcome/protection.ts'
 import type { Advice } from '../../lib/problem.ts'
 import { isAllInFreezeMode, type RoomLoss } from '../room-loss/assess.ts'
 import { type AgentFacts, roomLosses } from './agent-facts.ts'
-import { adviceLines, inColumns, roomText } from './columns.ts'
+import { adviceLines, inColumns } from './columns.ts'
 import type { Condition } from './condition.ts'
 import { type Site, type SiteNode, siteOf, type SiteRoom, VM_STATES } from './site.ts'
 import { durationText, incidentLines, plural, protectionLines } from './vm-lines.ts'

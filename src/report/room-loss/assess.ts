@@ -11,6 +11,7 @@ import {
   witnessVoter,
 } from '../../consensus/protocol/membership.ts'
 import type { Statement } from '../../consensus/protocol/messages.ts'
+import { roomText } from '../../consensus/protocol/reasons.ts'
 import { hasPermit } from '../../consensus/protocol/running.ts'
 import type { State } from '../../consensus/protocol/state.ts'
 import { isWitnessInReach } from '../../consensus/protocol/witness-view.ts'
@@ -234,5 +235,5 @@ export function waitForVote({ members }: Membership, room: Room, instanceNodes: 
   const away = fenced.length > 0 ? `; fenced are ${fenced.join(', ')}: put a node that will not return into maintenance` : ''
   const [holder] = counted.filter(({ node }) => instanceNodes.includes(node))
   const among = holder ? `, ${holder.node} with the datastore among them` : ''
-  return `room ${room} votes again when ${Math.floor(counted.length / 2) + 1} of its ${counted.length} nodes are back and in sync${among}${away}`
+  return `${roomText(room)} votes again when ${Math.floor(counted.length / 2) + 1} of its ${counted.length} nodes are back and in sync${among}${away}`
 }

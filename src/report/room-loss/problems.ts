@@ -1,5 +1,5 @@
 /** The catalogue of what can stand against the loss of a room. A rule returns a code with its subject and fields, and finds its words here. Pure. */
-import { firstNames } from '../../consensus/protocol/reasons.ts'
+import { firstNames, roomText } from '../../consensus/protocol/reasons.ts'
 import { PRIORITY_ANNOTATION } from '../../domain/failover/fence/names.ts'
 import type { Advice, Problem } from '../../lib/problem.ts'
 import { plural } from '../conditions/vm-lines.ts'
@@ -50,7 +50,7 @@ const OBSTACLES = {
   VotersInDryRun: (nodes: Names) =>
     say(`${nodes.join()} would not vote: dry run`, 'set isDryRun: false in the configuration, and restart the agents'),
   VotersLeaving: (nodes: Names) => say(`${nodes.join()} would not vote: its agent stops`, 'wait until it runs again'),
-  RoomWithoutVote: ([room]: Names, waitsFor: string) => say(`room ${room} has no vote`, waitsFor),
+  RoomWithoutVote: ([room]: Names, waitsFor: string) => say(`${roomText(room ?? '')} has no vote`, waitsFor),
   NoWitness: (_: Names, room: string) =>
     say('there is no witness, and the others have too few votes without one', `set up a witness, or ${confirmLater(room)}`),
   WitnessSilent: ([node]: Names, failure: string | undefined, room?: string) =>

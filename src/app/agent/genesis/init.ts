@@ -3,7 +3,7 @@ import { randomBytes, randomUUID } from 'node:crypto'
 import { isMember } from '../../../consensus/protocol/contact.ts'
 import { clusterId, nodeId, room } from '../../../consensus/protocol/ids.ts'
 import { digestOf, genesis, type GenesisNode, type Membership } from '../../../consensus/protocol/membership.ts'
-import { firstNames } from '../../../consensus/protocol/reasons.ts'
+import { firstNames, roomText } from '../../../consensus/protocol/reasons.ts'
 import { type AgreedTimes, differingTimes } from '../../../consensus/protocol/timings.ts'
 import { parseMembership } from '../../../consensus/wire/membership-schema.ts'
 import type { WitnessClient } from '../../../consensus/witness/register.ts'
@@ -100,7 +100,10 @@ async function createCluster(options: InitOptions, before: Membership | undefine
   const nodes = await readyNodes(options)
   const rooms = [...new Set(nodes.map((node) => String(node.room)))].sort()
   if (rooms.length < 2)
-    throw new InitError('rooms', `all nodes are in room ${rooms.join()}: label ${options.roomLabel} must tell at least two rooms apart`)
+    throw new InitError(
+      'rooms',
+      `all nodes are in ${roomText(rooms.join())}: label ${options.roomLabel} must tell at least two rooms apart`,
+    )
   if (!rooms.includes(options.preferredRoom))
     throw new InitError('rooms', `--preferred-room: saw "${options.preferredRoom}"; allowed: ${rooms.join(', ')}`)
   const witness = options.witness ? WITNESS_INCARNATION : undefined
@@ -131,13 +134,13 @@ async function createCluster(options: InitOptions, before: Membership | undefine
   }
   for (const line of rooms)
     print(
-      `room ${line}: ${nodes
+      `${roomText(line)}: ${nodes
         .filter((node) => node.room === line)
         .map(({ node }) => node)
         .join(', ')}`,
     )
   print(
-    `epoch 0 of cluster ${made.clusterId} is made; preferred room ${options.preferredRoom}, ${options.witness ? 'with' : 'without'} a witness`,
+    `epoch 0 of cluster ${made.clusterId} is made; ${roomText(options.preferredRoom)} is preferred, ${options.witness ? 'with' : 'without'} a witness`,
   )
   print(`an array that mirrors volumes over both rooms must prefer ${options.preferredRoom}, too: docs/integrations/storage-hooks.md`)
   return made

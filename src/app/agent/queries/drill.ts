@@ -1,6 +1,7 @@
 /** `roomfence drill ROOM`: predicts a healthy room's failover with the real planner, and changes nothing. Adapter shell. */
 import { type NodeId, nodeId } from '../../../consensus/protocol/ids.ts'
 import { fencedNodes, type Membership, withStanding } from '../../../consensus/protocol/membership.ts'
+import { roomText } from '../../../consensus/protocol/reasons.ts'
 import { proofTimesOf, type State } from '../../../consensus/protocol/state.ts'
 import { maxFenceMs, graceLastsMs, silentAfterMs } from '../../../consensus/protocol/timings.ts'
 import { instanceNodesOf } from '../../../domain/datastore/runtime/voting.ts'
@@ -136,7 +137,7 @@ function roomIn({ state }: AgentFacts, name: string): { readonly membership: Mem
   const { membership } = state.durable
   if (!membership) throw new Error('there is no membership yet: run roomfence init')
   const lost = membership.members.filter(({ room, standing }) => room === name && standing !== 'fenced')
-  if (lost.length === 0) throw new Error(`nothing runs in room ${name}; the rooms are ${roomsIn(state).join(', ')}`)
+  if (lost.length === 0) throw new Error(`nothing runs in ${roomText(name)}; the rooms are ${roomsIn(state).join(', ')}`)
   return { membership, nodes: lost.map(({ node }) => node) }
 }
 

@@ -3,6 +3,7 @@ import * as z from 'zod/mini'
 import { isHeard, signOfLife } from '../../../consensus/protocol/contact.ts'
 import type { NodeId } from '../../../consensus/protocol/ids.ts'
 import { type Member, memberOf, type Membership } from '../../../consensus/protocol/membership.ts'
+import { roomText } from '../../../consensus/protocol/reasons.ts'
 import type { YesOrNo } from '../../../consensus/protocol/reasons.ts'
 import { hasPermit } from '../../../consensus/protocol/running.ts'
 import type { State } from '../../../consensus/protocol/state.ts'
@@ -128,7 +129,7 @@ export const membersNamed = ({ members }: Membership, nodes: readonly NodeId[]):
 export function namedNodes(membership: Membership, rooms: readonly string[], nodes: readonly string[]): readonly NodeId[] | string {
   const known = [...new Set(membership.members.map(({ room }) => String(room)))]
   const unknownRoom = rooms.find((room) => !known.includes(room))
-  if (unknownRoom !== undefined) return `room ${unknownRoom} is not known here, only ${known.join(', ')}`
+  if (unknownRoom !== undefined) return `${roomText(unknownRoom)} is not known here, only ${known.join(', ')}`
   const unknown = nodes.find((name) => !membership.members.some(({ node }) => node === name))
   if (unknown !== undefined) return `node ${unknown} is not a member: ${membership.members.map(({ node }) => node).join(', ')}`
   const named = membership.members.filter(({ node, room }) => rooms.includes(room) || nodes.includes(node)).map(({ node }) => node)

@@ -1,6 +1,6 @@
 /** What to decide before a dry run ends, most important first. The reason gives the cost of doing nothing, and the next step the recommendation. Pure. */
 import { nodeVoter, votesOf } from '../../../consensus/protocol/membership.ts'
-import { firstNames } from '../../../consensus/protocol/reasons.ts'
+import { firstNames, roomText } from '../../../consensus/protocol/reasons.ts'
 import { maxFenceMs, silentAfterMs } from '../../../consensus/protocol/timings.ts'
 import { info } from '../../check.ts'
 import { isAllInFreezeMode } from '../../room-loss/assess.ts'
@@ -33,7 +33,7 @@ const soleVoter: Decision = ({ state: { durable, timings } }) => {
 const witness: Decision = ({ configured, state }) =>
   !configured.hasWitness &&
   info(
-    `No witness: if room ${state.durable.membership?.preferredRoom} is lost, all VMs pause until an operator acts. With one, the room is fenced within ${seconds(maxFenceMs(state.timings))}.`,
+    `No witness: if ${roomText(state.durable.membership?.preferredRoom ?? '')} is lost, all VMs pause until an operator acts. With one, the room is fenced within ${seconds(maxFenceMs(state.timings))}.`,
     'run roomfence witness --install on a host outside both rooms',
   )
 

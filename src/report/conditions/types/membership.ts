@@ -1,6 +1,7 @@
 /** Conditions of this node's membership and permit. Pure. */
 import { isMovable, memberOf, roomsWithoutVote } from '../../../consensus/protocol/membership.ts'
 import { permitWait } from '../../../consensus/protocol/permit-wait.ts'
+import { roomText } from '../../../consensus/protocol/reasons.ts'
 import { hasPermit } from '../../../consensus/protocol/running.ts'
 import { asFinding, fail, type Findings, warn } from '../../check.ts'
 import { roomsIn, suspension, waitForVote } from '../../room-loss/assess.ts'
@@ -94,7 +95,7 @@ function standingFindings({ state, nowMs, returns }: AgentFacts): Findings {
   if (!member) return fail(`${node} is not a member yet`, 'wait: the other nodes add it when they hear it')
   if (member.room !== room && !isMovable(member))
     return fail(
-      `${node} is labelled as room ${room}, but is a member of room ${member.room}`,
+      `${node} is labelled as ${roomText(room)}, but is a member of ${roomText(member.room)}`,
       `roomfence maintenance --node ${node} --by NAME; restart its agent; end the maintenance when status shows its room`,
     )
   const next = permitWait(state, nowMs)?.next ?? 'wait for its fence'
