@@ -233,7 +233,8 @@ program
 
 const requestCommands = addRequestCommands(program, async (call) => {
   const { requestAndWait } = await import('../agent/requests/client.ts')
-  process.exit(await requestAndWait({ ...call, print: printLine }).catch((error: unknown) => fail(error, NOT_ASKED)))
+  const options = { ...call, print: printLine, isInteractive: process.stdout.isTTY }
+  process.exit(await requestAndWait(options).catch((error: unknown) => fail(error, NOT_ASKED)))
 })
 for (const command of requestCommands) command.addHelpText('after', EXIT_CODES)
 addPlannedWork(program, (error) => fail(error, NOT_ASKED))

@@ -82,6 +82,7 @@ async function perform({ config, room, by }: Required<RealDrill>, planned: Drill
       request: { kind: 'maintenance', rooms: [room], nodes: [], isOn, by },
       waitMs: CHOSEN_TIMEOUT_MS,
       print: printLine,
+      isInteractive: true,
     })
   const asked = await request(true)
   if (asked !== 0) return asked

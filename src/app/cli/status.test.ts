@@ -25,20 +25,27 @@ function linesOf(membership: typeof first, isWide = false, more: object = {}): r
   return statusText(statusIn(made.state, AT_MS, { ...shell, ...more }), isWide).split('\n')
 }
 
-test('begins with the present, and then lists the nodes and the conditions with their next steps', () => {
+test('begins with the present, and then lists the nodes', () => {
   const lines = linesOf(fencing(first, 'b1', 'b2'))
   expect(lines[0]).toMatch(/^NOW: b is fenced\. .*VMs: 0 running/)
   expect(lines).toContain('NODE  ROOM  STATE             HEARD        DRBD CONNECTED  VERSION')
   expect(lines).toContain('a1    a     votes             answers you                  1.2.3+0123abcd')
   expect(lines).toContain('a2    a     votes             0.5 s ago    -               0.1.0')
   expect(lines).toContain('b2    b     fenced (fence-1)  no           -               unknown')
-  expect(lines).toContain('  - b1, b2 fenced, waiting for an operator, as its whole room was lost')
-  expect(lines).toContain('    next: roomfence unfence --node b1,b2 --by NAME')
   expect(lines).not.toContain('roomsWithoutVote: []')
 })
 
+test('gives the command for the un-fence only when the failover is over', () => {
+  const status = watched({ membership: fencing(first, 'b1', 'b2'), shell })
+  const textWith = (answer: 'wait' | 'ok'): string => statusText({ ...status, overview: { ...status.overview, answer } }, false)
+  expect(textWith('wait')).not.toContain('unfence')
+  expect(textWith('ok')).toContain(
+    '  - b1, b2 fenced, waiting for an operator, as its whole room was lost\n    next: roomfence unfence --node b1,b2 --by NAME\n',
+  )
+})
+
 test('states that the witness was never heard', () => {
-  expect(linesOf(first).join('\n')).toContain('; witness heard: no;')
+  expect(linesOf(first).join('\n')).toContain('; witness heard: no.')
 })
 
 test('prints what needs an operator second, and only once', () => {
@@ -54,7 +61,7 @@ test('prints what needs an operator second, and only once', () => {
 })
 
 test('prints every field with -o wide', () => {
-  expect(linesOf(first, true)).toContain('node: a1')
+  expect(linesOf(first, true)).toEqual(expect.arrayContaining(['node: a1', 'epoch: 0', `clusterId: ${first.clusterId}`]))
 })
 
 test('prints the details that the alerts refer to', () => {
@@ -107,9 +114,9 @@ test('shows a silent node as silent, although it still has a vote', () => {
   expect(statusText(watched({ silentMs: { b2: 9_000 } }), false)).toMatch(/^b2 +b +SILENT /m)
 })
 
-test('prints no proof and no command while a failover needs no operator', () => {
+test('prints no epoch, permit, proof or command while a failover needs no operator', () => {
   const status = watched({ membership: fencing(first, 'b1', 'b2'), silentMs: { b1: 9_000, b2: 9_000 } })
   expect(status.overview.answer).toBe('wait')
   expect(statusText(status, true)).toContain('nothing proves yet')
-  expect(statusText(status, false)).not.toMatch(/proves|confirm-dead/)
+  expect(statusText(status, false)).not.toMatch(/epoch|permit|proves|confirm-dead/)
 })

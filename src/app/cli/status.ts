@@ -2,8 +2,7 @@
 import { stringify } from 'yaml'
 import { firstNames } from '../../consensus/protocol/reasons.ts'
 import { adviceLines, inColumns } from '../../report/conditions/columns.ts'
-import type { Condition } from '../../report/conditions/condition.ts'
-import { overviewLines } from '../../report/conditions/overview.ts'
+import { otherConditions, overviewLines } from '../../report/conditions/overview.ts'
 import { durationText } from '../../report/conditions/vm-lines.ts'
 import type { AgentStatus } from '../agent/queries/status.ts'
 
@@ -13,17 +12,12 @@ const MAX_VM_ROWS = 20
 
 const ago = (seconds = NEVER_SECONDS): string => (seconds >= NEVER_SECONDS ? 'no' : `${Math.max(0, seconds).toFixed(1)} s ago`)
 
-/** The summary or the verdicts already say these, or they are details of a failover that `roomfence explain` has. */
-const SHOWN_ELSEWHERE = new Set(['RoomNotSurvivable', 'DecideBeforeArming', 'FailoverRunning'])
-
 export function statusText(status: AgentStatus, isWide: boolean): string {
   const { overview, roomLosses: _roomLosses, conditions, losses, lossesProblem: _problem, protection, ...rest } = status
   if (overview === undefined) throw new Error('the agent is older than this command. Use its own: /var/lib/roomfence/roomfence status')
   const { lastVeto } = status
-  const steps = new Set(overview.steps.map(({ next }) => next))
-  // While a failover needs no operator, its pending proofs would read like orders.
-  const isDetail = ({ id, severity }: Condition): boolean => id === 'ProofPending' && (overview.answer === 'wait' || severity === 'info')
-  const others = conditions.filter((one) => !steps.has(one.next) && !SHOWN_ELSEWHERE.has(one.id) && (isWide || !isDetail(one)))
+  // In dry run, the decisions have a section of their own.
+  const others = otherConditions(overview, conditions, isWide).filter(({ id }) => id !== 'DecideBeforeArming')
   return [
     ...overviewLines(overview, protection ?? undefined, isWide ? Infinity : MAX_VM_ROWS, isWide),
     '',
@@ -67,11 +61,10 @@ function nodeLines({ node: self, members, peers, overview }: AgentStatus): reado
   return rows.length === 0 ? [] : inColumns([['NODE', 'ROOM', 'STATE', 'HEARD', 'DRBD CONNECTED', 'VERSION'], ...rows])
 }
 
-function ownLine({ node, epoch, clusterId, isDryRun, permitRemainingSeconds, witness, api }: AgentStatus): string {
-  const permit = permitRemainingSeconds > 0 ? `a permit for ${permitRemainingSeconds.toFixed(1)} s more` : 'NO permit'
+function ownLine({ node, isDryRun, witness, api }: AgentStatus): string {
   const third = witness.seat === null ? 'no witness' : `witness heard: ${ago(witness.ackedSecondsAgo)}`
   const server = api.isReachable === true ? 'the API server answers' : 'NO API server answers'
-  return `As ${node} sees it${isDryRun ? ', in dry run' : ''}: ${epoch === null ? 'no epoch yet' : `epoch ${epoch} of cluster ${clusterId ?? ''}`}; ${permit}; ${third}; ${server}.`
+  return `As ${node} sees it${isDryRun ? ', in dry run' : ''}, ${server}; ${third}.`
 }
 
 /** For a fence that is over and whose object cannot be read. The table shows current ones. */

@@ -247,12 +247,26 @@ function vmLines({ site, incidents }: Overview, maxRows: number): readonly strin
   return vms.length === 0 ? [] : [...inColumns([['VM', 'STATE', 'NODE', 'REASON'], ...rows]), ...more, '']
 }
 
+const isRoomOut = ({ rooms }: Site): boolean => rooms.some(({ state }) => state === 'silent' || state === 'paused' || state === 'fenced')
+
+/** The conditions that the overview does not state already. @param hasDetails keeps those that belong to every failover */
+export function otherConditions({ answer, steps, site }: Overview, conditions: readonly Condition[], hasDetails: boolean) {
+  const isStated = ({ id, next }: Condition): boolean =>
+    id === 'RoomNotSurvivable' || id === 'FailoverRunning' || steps.some((step) => step.next === next)
+  // While a failover needs no operator, these would read like orders.
+  const isDetail = ({ id, severity }: Condition): boolean =>
+    id === 'ProofPending'
+      ? answer === 'wait' || severity === 'info'
+      : answer === 'wait' && isRoomOut(site) && (id === 'AwaitingUnfence' || (id === 'VolumeNotice' && severity === 'info'))
+  return conditions.filter((one) => !isStated(one) && (hasDetails || !isDetail(one)))
+}
+
 /** @param hasAll lists every VM of an incident and of the forecast, and the forecast also during an outage */
 export function overviewLines(overview: Overview, protection: Protection | undefined, maxRows: number, hasAll: boolean): readonly string[] {
   const { answer, summary, steps, site } = overview
   const heading = answer === 'act' ? 'AN OPERATOR IS NEEDED: this does not resolve by itself.' : 'If that does not change:'
   // While a room is lost, what a second loss would do only distracts.
-  const isOutage = answer !== 'ok' && site.rooms.some(({ state }) => state === 'silent' || state === 'paused' || state === 'fenced')
+  const isOutage = answer !== 'ok' && isRoomOut(site)
   return [
     `NOW: ${summary.join(' ')}`,
     ...(steps.length === 0 ? [] : [heading, ...adviceLines(steps)]),

@@ -91,12 +91,13 @@ test('a room continues on a confirmation over the control socket, without API se
       request: { kind: 'unfence', rooms: [], nodes: [node], isForced: false, by: 'ada' },
       waitMs: 30_000,
       print,
+      isInteractive: true,
     })
   printed.splice(0)
   expect(await unfence('b1')).toBe(0)
   expect(await unfence('a1')).toBe(1)
   expect(printed).toEqual([
-    expect.stringContaining('Back in service: b1.'),
+    expect.stringMatching(/^Back in service: b1\./),
     'rejected: b1 reaches no API server, and an un-fence needs one: ask a node that does',
   ])
 })

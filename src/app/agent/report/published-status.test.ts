@@ -2,6 +2,7 @@ import { setImmediate } from 'node:timers/promises'
 import { expect, test } from 'vitest'
 import { testEnv } from '../../../../test/support/env.ts'
 import { counted } from '../../../../test/support/known.ts'
+import { fencing, first } from '../../../../test/support/protocol-states.ts'
 import { watched } from '../../../../test/support/watched.ts'
 import { at, lostFence } from '../../../../test/support/lost-vms.ts'
 import { lossesOf } from '../../../domain/failover/outcome/losses.ts'
@@ -48,4 +49,12 @@ test('5,000 VMs in each list are published in less than half of the size limit, 
 test('a changing status is written every ten seconds, and an unchanged one every minute', async () => {
   expect((await publishFor(120, (nowMs) => ({ ...small, overview: { ...small.overview, node: `a${nowMs}` } }))).writes).toHaveLength(12)
   expect((await publishFor(120, () => small)).writes.map(({ data }) => data['publishedAt'])).toEqual(['0', '60'])
+})
+
+test('the text of a failover that needs no operator has no proof and no command', async () => {
+  const { overview, conditions } = watched({ membership: fencing(first, 'b1', 'b2'), silentMs: { b1: 9_000, b2: 9_000 } })
+  const [{ data } = { data: {} }] = (await publishFor(1, () => ({ ...small, overview, conditions }))).writes
+  expect(data['status.json']).toContain('nothing proves yet')
+  expect(data['status.txt']).toContain('Nothing to do.')
+  expect(data['status.txt']).not.toMatch(/proves|confirm-dead/)
 })

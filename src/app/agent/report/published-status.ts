@@ -11,7 +11,7 @@ import { type CheckResult, checkText } from '../../../report/check.ts'
 import type { ClusterCount } from '../../../report/conditions/agent-facts.ts'
 import { adviceLines } from '../../../report/conditions/columns.ts'
 import type { Condition } from '../../../report/conditions/condition.ts'
-import { lossLines, type Overview, overviewLines } from '../../../report/conditions/overview.ts'
+import { lossLines, otherConditions, type Overview, overviewLines } from '../../../report/conditions/overview.ts'
 import { incidentReportLines, protectionLines } from '../../../report/conditions/vm-lines.ts'
 
 export interface PublishedStatus {
@@ -48,13 +48,14 @@ function dataOf(given: PublishedStatus, maxLength = MAX_LIST_LENGTH): Readonly<R
   const { overview, conditions, checks, losses, count } = JSON.parse(bounded) as PublishedStatus
   const { node, roomLosses, incidents } = overview
   const { protection, ...rest } = count ?? {}
+  const others = otherConditions(overview, conditions, false)
   const text = (lines: readonly string[]): string => `${lines.join('\n')}\n`
   const data = {
     'status.txt': text([
       ...overviewLines(overview, protection, MAX_LISTED_VMS, true),
       '',
-      conditions.length === 0 ? `${node} reports no conditions.` : `Conditions, as ${node} sees them:`,
-      ...adviceLines(conditions),
+      others.length === 0 ? `${node} has nothing else to report.` : `Conditions, as ${node} sees them:`,
+      ...adviceLines(others),
     ]),
     'status.json': JSON.stringify({
       node,

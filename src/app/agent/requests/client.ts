@@ -21,6 +21,8 @@ export interface RequestOptions {
   readonly request: OperatorRequest
   readonly waitMs: number
   readonly print: (line: string) => void
+  /** Prints the result without its epoch. Scripts get the released form, whose last line is `epoch N: RESULT`. */
+  readonly isInteractive?: boolean
 }
 
 export const USE_OWN_COMMAND = "Use the agent's own command: kubectl roomfence, or /var/lib/roomfence/roomfence on its node."
@@ -38,7 +40,7 @@ export const readStatus = async (stateDirectory: string, limitMs?: number): Prom
 const STILL_OPEN = 3
 
 /** @returns the exit code: 0 if done, 1 if rejected, 3 if still pending. */
-export async function requestAndWait({ config, request, waitMs, print }: RequestOptions): Promise<number> {
+export async function requestAndWait({ config, request, waitMs, print, isInteractive }: RequestOptions): Promise<number> {
   const socket = controlSocket(agentDirectory(config, process.env))
   const { kind, ...body } = request
   const type = requestTypeOf(request)
@@ -57,9 +59,8 @@ export async function requestAndWait({ config, request, waitMs, print }: Request
     }
     const status = statusSchema.parse(await call(socket, { method: 'GET', path: '/status' }))
     if (reply.outcome !== undefined) {
-      const [result, ...remarks] = reply.outcome.split('\n')
-      // Scripts read the last line.
-      for (const line of [...remarks, `epoch ${status.epoch}: ${result}`]) print(line)
+      const [result = '', ...remarks] = reply.outcome.split('\n')
+      for (const line of isInteractive === true ? [result, ...remarks] : [...remarks, `epoch ${status.epoch}: ${result}`]) print(line)
       return 0
     }
     // A veto from before this request has nothing to do with it.
