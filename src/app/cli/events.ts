@@ -38,8 +38,9 @@ const evidenceLines = (evidence: Fence['spec']['evidence']): readonly string[] =
         ...Object.entries(evidence.lastHeard).map(([node, text]) => `  ${node}: ${text}`),
       ]
 
-export function explanationText({ fence, problem, events, incident, fences, isMissing }: Explained): string {
-  const log = events.length === 0 ? ['This agent logged nothing of it: ask on another node.'] : [eventsText(events, true).trimEnd()]
+export function explanationText({ fence, problem, events, incident, fences, isMissing }: Explained, isFromAgent = true): string {
+  const noLog = isFromAgent ? 'This agent logged nothing of it: ask on another node.' : "The agents' logs are not published."
+  const log = events.length === 0 ? [noLog] : [eventsText(events, true).trimEnd()]
   if (fence === null) return [problem, ...(isMissing && events.length === 0 ? [] : ['', ...log]), ''].join('\n')
   const outcome = incident && !fence.spec.dryRun ? [...incidentReportLines(incident), ''] : []
   return [...outcome, ...(fences ?? [fence]).flatMap(fenceLines), ...log, ''].join('\n')

@@ -4,18 +4,37 @@ import type { AgentStatus } from '../agent/queries/status.ts'
 import { explanationText } from './events.ts'
 import { documentOf } from './page/document.ts'
 import { reportParts } from './page/parts.ts'
-import { type AnswerOptions, answerAndPrint, askAgent, readAndPrint } from './read-agent.ts'
+import { explainPublished, type PublishedOptions, readPublished, viewerOf } from './published.ts'
+import { type AnswerOptions, answerAndPrint, askAgent } from './read-agent.ts'
+
+export type ExplainOptions = AnswerOptions & PublishedOptions & { readonly html?: true }
+
+/** @returns the incident, and how to get the present state of the site */
+async function read(fence: string, options: ExplainOptions) {
+  if (options.published) {
+    const viewer = viewerOf(options)
+    const published = await readPublished(viewer)
+    return { answer: await explainPublished(fence, viewer, published.overview), present: async () => published }
+  }
+  const present = async () => ({ ...((await askAgent(options.config, '/status')) as AgentStatus), at: new Date().toISOString() })
+  return { answer: (await askAgent(options.config, `/explain/${encodeURIComponent(fence)}`)) as Explained, present }
+}
 
 /** @param fence empty for the newest incident. @returns the exit code */
-export async function runExplain(fence: string, options: AnswerOptions & { readonly html?: true }): Promise<number> {
-  const path = `/explain/${encodeURIComponent(fence)}`
+export async function runExplain(fence: string, options: ExplainOptions): Promise<number> {
   if (options.html !== true)
-    return readAndPrint<Explained>(options, path, explanationText, ({ isMissing }) => (isMissing && fence !== '' ? 1 : 0))
+    return answerAndPrint(
+      async () => (await read(fence, options)).answer,
+      options.output,
+      (answer) => explanationText(answer, !options.published),
+      ({ isMissing }) => (isMissing && fence !== '' ? 1 : 0),
+    )
   const report = async (): Promise<string> => {
-    const { incident, fences = [], problem } = (await askAgent(options.config, path)) as Explained
+    const { answer, present } = await read(fence, options)
+    const { incident, fences = [], problem } = answer
     if (!incident) throw new Error(problem || 'the agent is older than this command, and makes no report')
-    const { overview } = (await askAgent(options.config, '/status')) as AgentStatus
-    return documentOf(reportParts(incident, fences, overview, new Date().toISOString()))
+    const { overview, at } = await present()
+    return documentOf(reportParts(incident, fences, overview, at))
   }
   return answerAndPrint(report, 'text', (document) => document)
 }

@@ -11,7 +11,7 @@ import { addPlannedWork } from './planned/commands.ts'
 import { addRequestCommands } from './requests.ts'
 
 const program = new Command()
-for (const name of ['status', 'check', 'drill', 'agent', 'ui']) program.command(name).addOption(configOption())
+for (const name of ['status', 'check', 'drill', 'agent', 'ui', 'explain']) program.command(name).addOption(configOption())
 program.command('demo')
 addRequestCommands(program, async () => undefined)
 addPlannedWork(program, () => expect.fail('gave up'))
@@ -31,6 +31,7 @@ test.each([
       'check --file=-',
       'rebalance --apply',
       'ui --published',
+      'explain fence-1 --html --published',
       'status -h',
       'status --config f',
     ],

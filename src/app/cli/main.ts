@@ -4,12 +4,21 @@ import { type Command, CommanderError } from 'commander'
 import { fullVersion } from '../../domain/config/version.ts'
 import type { InstallOptions } from './boot-guard.ts'
 import type { CheckOptions } from './check.ts'
+import type { ExplainOptions } from './explain.ts'
 import { forward } from './forward.ts'
-import { configOption, createProgram, groupCommands, outputOption, wholeNumber } from './options.ts'
+import {
+  configOption,
+  createProgram,
+  groupCommands,
+  outputOption,
+  printable,
+  printLine,
+  wholeNumber,
+  withPublishedOptions,
+} from './options.ts'
 import type { PageOptions } from './page/serve.ts'
 import { addPlannedWork } from './planned/commands.ts'
 import { addPowerTest } from './power-command.ts'
-import { printable, printLine } from './options.ts'
 import type { AnswerOptions } from './read-agent.ts'
 import { addRequestCommands } from './requests.ts'
 import { addPiraeus, addSetupCommands } from './setup-commands.ts'
@@ -148,10 +157,10 @@ reading('events', "show the agent's recent log, including earlier runs").action(
   process.exit(await readAndPrint(options, '/events', eventsText))
 })
 
-reading('explain', "print an incident: each VM's downtime, and the evidence, votes and steps of its fences")
+withPublishedOptions(reading('explain', "print an incident: each VM's downtime, and the evidence, votes and steps of its fences"))
   .argument('[fence]', 'for example fence-7 (default: the newest incident)', '')
   .option('--html', 'print a self-contained HTML report')
-  .action(async (fence: string, options: AnswerOptions & { readonly html?: true }) => {
+  .action(async (fence: string, options: ExplainOptions) => {
     const { runExplain } = await import('./explain.ts')
     process.exit(await runExplain(fence, options))
   })
@@ -202,15 +211,11 @@ reading('report', 'print a support report without secrets: version, configuratio
   },
 )
 
-program
-  .command('ui')
+withPublishedOptions(program.command('ui'))
   .description('serve the live status page until Ctrl-C')
   .addOption(configOption())
   .option('--listen <address>', 'the address to listen on; addresses other than loopback use TLS', '127.0.0.1')
   .option('--port <number>', 'TCP port', wholeNumber(0, 65_535), 9813)
-  .option('--published', 'show the status that the coordinator publishes; it needs only the role roomfence-view')
-  .option('--kubeconfig <file>', 'with --published (default: $KUBECONFIG, or ~/.kube/config)')
-  .option('--context <name>', 'with --published: the kubeconfig context to use')
   .action(async (options: PageOptions) => {
     const { runPage } = await import('./page/serve.ts')
     await untilSignal(runPage(options))

@@ -51,6 +51,13 @@ export interface ClusterOptions {
   readonly roomLabel: string
 }
 
+/** For a command that a viewer can run without an agent. */
+export const withPublishedOptions = (command: Command): Command =>
+  command
+    .option('--published', 'use the status that the coordinator publishes; it needs only the role roomfence-view')
+    .option('--kubeconfig <file>', 'with --published (default: $KUBECONFIG, or ~/.kube/config)')
+    .option('--context <name>', 'with --published: the kubeconfig context to use')
+
 /** For a command that talks to the API server with the operator's own credentials. */
 export const withClusterOptions = (command: Command): Command =>
   command

@@ -99,7 +99,7 @@ test('a viewer gets the published status with its age, and enters no pod', () =>
 })
 
 test('a viewer gets the newest incident, the forecast, the checks and the page from the published status', () => {
-  const texts = `*explain*txt*) echo 'b was lost' ;; *drill*txt*) echo 'May room b be lost now? NO:' ;; *check*txt*) echo '9 pass, 0 warn, 10 fail' ;;`
+  const texts = `*explain*txt*) echo 'b was lost' ;; *drill*txt*) echo 'May room a be lost now? Yes. May room b be lost now? NO:' ;; *check*txt*) echo '9 pass, 0 warn, 10 fail' ;;`
   writeFileSync(
     join(folder, 'kubectl'),
     `#!/bin/sh\ncase $* in *can-i*) echo no ;; *publishedAt*) date +%s ;; ${texts} *) exit 1 ;; esac\n`,
@@ -108,7 +108,9 @@ test('a viewer gets the newest incident, the forecast, the checks and the page f
   expect(run(['explain'])).toMatchObject({ status: 0, stdout: 'b was lost\n' })
   expect([run(['drill', 'a']).status, run(['drill', 'b']).status, run(['check']).status]).toEqual([0, 1, 1])
   expect(run(['-n', 'other', 'ui']).stdout).toBe('other ui --published\n')
-  expect(run(['explain', 'fence-3'])).toMatchObject({
+  expect(run(['explain', 'fence-3', '--html']).stdout).toBe('roomfence explain fence-3 --html --published\n')
+  expect(run(['drill', 'typo'])).toMatchObject({ status: 2, stdout: '' })
+  expect(run(['check', '-o', 'json'])).toMatchObject({
     status: 2,
     stderr: expect.stringContaining("the right to enter the agents' pods") as string,
   })

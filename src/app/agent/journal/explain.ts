@@ -52,7 +52,11 @@ export async function explain(name: string, { client, signal }: Env, logFile: Lo
     const logged = name || log.map((line) => line['fence']).findLast((one) => typeof one === 'string') || ''
     return { fence: null, problem: `no API server gives it: ${all}`, events: linesAbout(logged, log) }
   }
-  const incident = report.incidentsOf(all).find(({ fences }) => name === '' || fences.some((one) => one.fence === name))
+  return explained(name, all, report.incidentsOf(all), log)
+}
+
+export function explained(name: string, all: readonly Fence[], incidents: readonly Incident[], log: readonly LogLine[]): Explained {
+  const incident = incidents.find(({ fences }) => name === '' || fences.some((one) => one.fence === name))
   const names = incident?.fences.map((one) => one.fence) ?? [name]
   const fences = names.flatMap((one) => all.filter(({ spec }) => fenceId(spec.epoch) === one))
   const fence = fences.find(({ spec }) => name === '' || fenceId(spec.epoch) === name)

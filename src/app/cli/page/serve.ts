@@ -6,12 +6,11 @@ import { createServer as createSecure } from 'node:https'
 import { isIPv6 } from 'node:net'
 import { agentDirectory } from '../../../domain/config/last-valid.ts'
 import { listenOn } from '../../../lib/http/listen.ts'
-import { createKubeClient } from '../../../lib/kubernetes/client.ts'
-import { kubeconfigCredentials } from '../../../lib/kubernetes/credentials.ts'
 import { messageOf } from '../../../lib/problem.ts'
 import { Poll } from '../../../lib/time/poll.ts'
 import { createAuthority } from '../../../lib/tls.ts'
-import { defaultKubeconfig, printLine } from '../options.ts'
+import { printLine } from '../options.ts'
+import { type PublishedOptions, viewerOf } from '../published.ts'
 import { documentOf, POLICY } from './document.ts'
 import { unanswered } from './parts.ts'
 import { agentSource, type PageSource, publishedSource } from './sources.ts'
@@ -112,15 +111,11 @@ export class PageServer {
 
 // `roomfence ui`: a separate process that polls the agent, so browsers put no load on the agent.
 
-export interface PageOptions {
+export interface PageOptions extends PublishedOptions {
   readonly config: string
   /** An address of this host. */
   readonly listen: string
   readonly port: number
-  /** Shows the published status through the API server, instead of asking this node's agent. */
-  readonly published?: true
-  readonly kubeconfig?: string
-  readonly context?: string
 }
 
 const LOOK_EVERY_MS = 1_000
@@ -145,15 +140,9 @@ function showEverySecond(server: PageServer, source: PageSource): () => void {
   return () => clearInterval(timer)
 }
 
-function sourceOf({ config, published, kubeconfig = defaultKubeconfig(), context }: PageOptions): PageSource {
-  if (!published) return agentSource(agentDirectory(config, process.env))
-  const client = createKubeClient({ credentials: kubeconfigCredentials(kubeconfig, context) })
-  return publishedSource(client, process.env['ROOMFENCE_NAMESPACE'] || 'roomfence')
-}
-
 export async function runPage(options: PageOptions): Promise<{ readonly stop: () => Promise<void> }> {
   const { listen, port } = options
-  const source = sourceOf(options)
+  const source = options.published ? publishedSource(viewerOf(options)) : agentSource(agentDirectory(options.config, process.env))
   // Fail at once if there is nothing to show.
   await source()
   const isHere = listen === 'localhost' || listen === '::1' || listen.startsWith('127.')
