@@ -24,7 +24,7 @@ test('a link opens the page once, in one browser', async () => {
   expect((await get(link)).status).toBe(403)
   expect((await get('/')).status).toBe(403)
   expect((await get('/live')).status).toBe(403)
-  expect((await get('/', 'roomfence=guessed')).status).toBe(403)
+  expect((await get('/', `roomfence${server.port}=guessed`)).status).toBe(403)
   const page = await get('/', first.headers.get('set-cookie')?.split(';')[0])
   expect(page.status).toBe(200)
   expect(page.headers.get('content-security-policy')).toContain("default-src 'none'")

@@ -25,7 +25,6 @@ export interface PageServerOptions {
 }
 
 const MAX_CONNECTIONS = 64
-const COOKIE = 'roomfence'
 const HEADERS = {
   'cache-control': 'no-store',
   'content-security-policy': POLICY,
@@ -34,8 +33,10 @@ const HEADERS = {
 }
 
 const token = (): string => randomBytes(24).toString('base64url')
-const sessionOf = ({ headers }: IncomingMessage): string =>
-  new Map((headers.cookie ?? '').split('; ').map((pair) => pair.split('=', 2) as [string, string])).get(COOKIE) ?? ''
+/** A browser sends a cookie to every port of a host, so two pages on one host need different names. */
+const cookieName = ({ headers }: IncomingMessage): string => `roomfence${/:(\d+)$/.exec(headers.host ?? '')?.[1] ?? ''}`
+const sessionOf = (request: IncomingMessage): string =>
+  new Map((request.headers.cookie ?? '').split('; ').map((pair) => pair.split('=', 2) as [string, string])).get(cookieName(request)) ?? ''
 
 function answer(response: ServerResponse, status: number, body: string, headers: Readonly<Record<string, string>> = {}): void {
   response.writeHead(status, { ...HEADERS, 'content-type': 'text/html; charset=utf-8', ...headers })
@@ -95,7 +96,7 @@ export class PageServer {
       this.#sessions.add(session)
       this.#once = token()
       this.#options.onOpened()
-      const cookie = `${COOKIE}=${session}; Path=/; HttpOnly; SameSite=Lax${this.#options.tls ? '; Secure' : ''}`
+      const cookie = `${cookieName(request)}=${session}; Path=/; HttpOnly; SameSite=Lax${this.#options.tls ? '; Secure' : ''}`
       return answer(response, 303, '', { location: '/', 'set-cookie': cookie })
     }
     if (!this.#sessions.has(sessionOf(request)))
