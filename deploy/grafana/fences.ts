@@ -152,14 +152,20 @@ const unprotected = (): table.PanelBuilder =>
     { cluster: ['Cluster'], vm: ['VM'], room: ['Room'], reason: ['Reason'] },
   )
 
+const memberStates = `max by (cluster, room, member) (${members})`
+
+/** A silent node keeps its vote until it is fenced, and must not be green meanwhile. */
+const nodeStates = `(0 * (${memberStates} < 2) + 4 and on (cluster, room) ${rooms} == 6) or ${memberStates}`
+
 const nodes = (): timeline.PanelBuilder =>
   new timeline.PanelBuilder()
     .title('Nodes')
-    .description('The state of each node in the membership. A gap means that no coordinator was scraped.')
+    .description('The state of each node in the membership, and whether its room is silent. A gap means that no coordinator was scraped.')
     .datasource(datasource)
-    .targets(withIds([query(`max by (cluster, room, member) (${members})`, '{{cluster}} {{room}} {{member}}').range()]))
+    .targets(withIds([query(nodeStates, '{{cluster}} {{room}} {{member}}').range()]))
     .mergeValues(true)
-    .mappings(states(['votes', 'green'], ['no vote yet', 'yellow'], ['in maintenance', 'blue'], ['fenced', 'red']))
+    .colorScheme(new dashboard.FieldColorBuilder().mode(dashboard.FieldColorModeId.Fixed).fixedColor('gray'))
+    .mappings(states(['votes', 'green'], ['no vote yet', 'yellow'], ['in maintenance', 'blue'], ['fenced', 'red'], ['SILENT', 'orange']))
 
 export function fencesDashboard(): dashboard.Dashboard {
   const panels = [
