@@ -59,6 +59,9 @@ const tags = [{ name: 'extended', description: 'Slow, and repeats on real progra
 /** An agent or command that is started from the sources needs 40 % less CPU with this cache. */
 const env = { NODE_COMPILE_CACHE: join(import.meta.dirname, 'node_modules/.cache/node') }
 
+/** Node imports the sources itself. Vite's runner transforms each file first, and turns every use of an import into a getter call. */
+const native = { env, experimental: { viteModuleRunner: false, nodeLoader: false } }
+
 const inProcess = {
   setupFiles: ['test/support/setup.ts'],
   testTimeout: 60_000,
@@ -68,7 +71,7 @@ const inProcess = {
   isolate: false,
   maxWorkers: 2,
 }
-const simulated = { setupFiles: ['test/simulation/behind.ts'], testTimeout: 600_000, sequence: { groupOrder: 1 }, maxWorkers: 2 }
+const simulated = { ...native, setupFiles: ['test/simulation/behind.ts'], testTimeout: 600_000, sequence: { groupOrder: 1 }, maxWorkers: 2 }
 
 /** A demo scenario needs about one core, and more while it starts, so they run one at a time. */
 const withDemo = {
@@ -89,7 +92,7 @@ export default defineConfig({
     sequence: { sequencer: FixedOrder },
     coverage: { include: ['src/**/*.ts'], exclude: ['src/testbed/**'], reporter: ['text-summary', 'html'] },
     projects: [
-      { test: { ...inProcess, name: 'unit', include: ['{src,test}/**/*.test.ts'], exclude: [...otherSuites, ...slowFiles] } },
+      { test: { ...inProcess, ...native, name: 'unit', include: ['{src,test}/**/*.test.ts'], exclude: [...otherSuites, ...slowFiles] } },
       { test: { ...inProcess, env, name: 'integration', include: slowFiles, maxWorkers: 3, sequence: { groupOrder: 5 } } },
       { test: { ...simulated, name: 'scenarios', include: quickSimulations, ...besideMainJob } },
       { test: { ...simulated, name: 'simulation', include: ['test/simulation/**/*.test.ts'], exclude: quickSimulations } },

@@ -11,7 +11,7 @@ import type { DirectedSchedule } from './directed-schedules.ts'
 import { importEdited } from '../support/edited-module.ts'
 import { type Edit, edit } from '../support/mutation.ts'
 
-/** The code without the eyes that it keeps on itself: what a missing rule does to the properties is to be seen, and not that it is noticed before. */
+/** Disables the runtime invariants, so that a mutation must be caught by a property. */
 export const withoutInvariants: readonly Edit[] = [
   edit('consensus/protocol/step.ts#step', 'const before = beforeStep(state, input)', ''),
   edit('consensus/protocol/step.ts#step', 'brokenInvariant(before, state, input, out, nowMs)', 'undefined'),

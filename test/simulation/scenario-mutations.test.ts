@@ -1,4 +1,4 @@
-/** Rules of an ordinary year, each proved by the scenario that needs it: that the shipped code runs it well is `scenarios.test.ts`. */
+/** Each of these rules has a scenario that fails without it. scenarios.test.ts shows that the scenario holds with the shipped code. */
 import { expect, it } from 'vitest'
 import { findScenario } from '../../src/testbed/sim/run/scenarios.ts'
 import { buildMutant, withoutInvariants } from './mutant.ts'
@@ -7,10 +7,9 @@ import { scenarioMutations } from './scenario-mutations.ts'
 it.each(scenarioMutations)('$scenario fails if $name', async ({ edits, scenario, isFreezeMode }) => {
   const mutant = await buildMutant([...edits, ...withoutInvariants])
   const variants = findScenario(scenario).filter((one) => isFreezeMode === undefined || one.isFreezeMode === isFreezeMode)
-  const wrongs: string[] = []
   for (const { schedule, checkpoints } of variants) {
     const { violations, unmet } = await mutant.runSchedule(schedule, false, checkpoints)
-    wrongs.push(...unmet, ...violations.map(({ text }) => text))
+    if (unmet.length + violations.length > 0) return
   }
-  expect(wrongs).not.toEqual([])
+  expect.fail('the mutation survived')
 })
