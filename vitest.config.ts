@@ -69,7 +69,8 @@ const inProcess = {
   sequence: { groupOrder: 0 },
   // A module that every file loads anew costs as much as all the tests.
   isolate: false,
-  maxWorkers: 2,
+  // These tests wait for timers and programs about half of the time.
+  maxWorkers: 3,
 }
 const simulated = { ...native, setupFiles: ['test/simulation/behind.ts'], testTimeout: 600_000, sequence: { groupOrder: 1 }, maxWorkers: 2 }
 
@@ -93,7 +94,7 @@ export default defineConfig({
     coverage: { include: ['src/**/*.ts'], exclude: ['src/testbed/**'], reporter: ['text-summary', 'html'] },
     projects: [
       { test: { ...inProcess, ...native, name: 'unit', include: ['{src,test}/**/*.test.ts'], exclude: [...otherSuites, ...slowFiles] } },
-      { test: { ...inProcess, env, name: 'integration', include: slowFiles, maxWorkers: 3, sequence: { groupOrder: 5 } } },
+      { test: { ...inProcess, env, name: 'integration', include: slowFiles, sequence: { groupOrder: 5 } } },
       { test: { ...simulated, name: 'scenarios', include: quickSimulations, ...besideMainJob } },
       { test: { ...simulated, name: 'simulation', include: ['test/simulation/**/*.test.ts'], exclude: quickSimulations } },
       { test: { ...withDemo, name: 'main-job', include: ['test/e2e/demo/main-job.test.ts'], ...besideMainJob } },
