@@ -5,7 +5,6 @@ import type { Membership } from '../../consensus/protocol/membership.ts'
 import type { Self } from '../../consensus/protocol/state.ts'
 import { KeyRing } from '../../consensus/wire/keys.ts'
 import { HttpWitness } from '../../consensus/witness/http-client.ts'
-import type { WitnessClient } from '../../consensus/witness/register.ts'
 import type { Configuration } from '../../domain/config/schema.ts'
 import type { Env } from '../../domain/env.ts'
 import { createKubeClient, type KubeClient } from '../../lib/kubernetes/client.ts'
@@ -37,7 +36,7 @@ export interface AgentContext extends GivenResources {
   readonly keyRing: KeyRing
   readonly network: Network
   /** Undefined if none is configured. */
-  readonly witness: WitnessClient | undefined
+  readonly witness: HttpWitness | undefined
   readonly stopping: AbortController
   readonly operatorWork: OperatorWork
 }

@@ -40,17 +40,17 @@ const freshNonce = (): Nonce => randomBytes(NONCE_BYTES).toString('hex') as Nonc
 export class Sender {
   /** Tells which peers need the first release's encoding. */
   readonly versions = new PeerVersions()
+  readonly unsent: { [R in UnsentReason]?: number } = {}
+  sent = 0
+  ownNonce = freshNonce()
   readonly #options: SenderOptions
   readonly #sockets: ReadonlyMap<string, Socket>
   readonly #peers: PeerAddresses
   readonly #counters = new Map<NodeId, number>()
   readonly #helloAtMs = new Map<NodeId, number>()
-  readonly #unsent: { [R in UnsentReason]?: number } = {}
   readonly #pieceBytes: number
-  #ownNonce = freshNonce()
   #lastSplitId = 0
   #last: { readonly message: WireMessage; readonly parts: readonly Part[] } | undefined
-  #sent = 0
   #isStopped = false
 
   constructor(options: SenderOptions, sockets: ReadonlyMap<string, Socket>, peers: PeerAddresses) {
@@ -79,26 +79,14 @@ export class Sender {
     this.send(to, { kind: 'hello' }, path, echo)
   }
 
-  ownNonce(): Nonce {
-    return this.#ownNonce
-  }
-
   renewNonce(): void {
-    this.#ownNonce = freshNonce()
+    this.ownNonce = freshNonce()
     this.#counters.clear()
   }
 
   leaveUnsent(reason: UnsentReason, to: NodeId, cause?: unknown): void {
-    this.#unsent[reason] = (this.#unsent[reason] ?? 0) + 1
+    this.unsent[reason] = (this.unsent[reason] ?? 0) + 1
     this.#options.onUnsent?.(reason, to, cause)
-  }
-
-  sent(): number {
-    return this.#sent
-  }
-
-  unsent(): { readonly [R in UnsentReason]?: number } {
-    return { ...this.#unsent }
   }
 
   /** Stops sending, and ignores errors while the sockets close. */
@@ -115,7 +103,7 @@ export class Sender {
     this.#counters.set(to, counter)
     const { node, incarnation } = this.#options
     const encoded = encodePacket(
-      { sender: node, incarnation, senderNonce: this.#ownNonce, receiverNonce, counter, path: address.path, message },
+      { sender: node, incarnation, senderNonce: this.ownNonce, receiverNonce, counter, path: address.path, message },
       to,
       key,
       payload,
@@ -125,7 +113,7 @@ export class Sender {
       socket.send(encoded.bytes, address.port, addressFor(socket, host), (error) => {
         if (error && !this.#isStopped) this.leaveUnsent('system', to, error)
       })
-      this.#sent += 1
+      this.sent += 1
     } catch (error) {
       this.leaveUnsent('system', to, error)
     }

@@ -143,10 +143,10 @@ export class Transport {
 
   stats(): TransportStats {
     return {
-      sent: this.#sender.sent(),
+      sent: this.#sender.sent,
       received: this.#received,
       refused: { ...this.#refused },
-      unsent: this.#sender.unsent(),
+      unsent: { ...this.#sender.unsent },
       receiveBufferBytes: Math.min(...[...this.#sockets.values()].map((socket) => socket.getRecvBufferSize())),
     }
   }
@@ -178,7 +178,7 @@ export class Transport {
     const { node, keys } = this.#options
     if (!this.#mayVerify(bytes, arrival)) return this.#refuse('over-budget', undefined, arrival.path)
     // A packet for this node's previous process has that process's form, and says nothing about its sender's version.
-    const isForThisProcess = bytes.toString('hex', 16, 24) === this.#sender.ownNonce()
+    const isForThisProcess = bytes.toString('hex', 16, 24) === this.#sender.ownNonce
     const decoded = decodePacket(bytes, node, keys.accepted(), isForThisProcess ? this.#sender.versions : undefined)
     if (!decoded.isTaken) return this.#refuse(decoded.reason, undefined, arrival.path)
     if (this.#peers.of(decoded.packet.sender)) keys.onUsed?.(decoded.packet.sender, keyIdOf(bytes))
@@ -195,7 +195,7 @@ export class Transport {
     const { node, onStranger, onCopied } = this.#options
     const { sender: from, message } = packet
     const { path, atMs } = arrival
-    const ownNonce = this.#sender.ownNonce()
+    const { ownNonce } = this.#sender
     if (from === node) return this.#refuse('self', from, path)
     if (packet.path !== path) return this.#refuse('wrong-path', from, path)
     if (!this.#peers.of(from)) {

@@ -18,7 +18,6 @@ import {
   parseSwapBody,
   type Reader,
   REGISTER_PATH,
-  type WitnessClient,
 } from './register.ts'
 
 export interface HttpWitnessOptions {
@@ -64,7 +63,7 @@ interface Init {
 }
 
 /** @throws the system's error when `caFile` cannot be read. */
-export class HttpWitness implements WitnessClient {
+export class HttpWitness {
   readonly #options: HttpWitnessOptions
   readonly #connections: Connections
   readonly #token: TokenFile
@@ -81,6 +80,7 @@ export class HttpWitness implements WitnessClient {
     this.#address = new URL(REGISTER_PATH, url.endsWith('/') ? url : `${url}/`)
   }
 
+  /** Never rejects: an error is a `failed` answer. A failed swap may still have been executed. */
   async request(request: WitnessRequest, signal?: AbortSignal): Promise<WitnessAnswer> {
     try {
       return request.kind === 'read' ? await this.#read(request, signal) : await this.#swap(request, signal)

@@ -1,16 +1,10 @@
-/** The witness as agents see it: one linearizable register behind one small interface (docs/protocol/choosing.md, "The witness"). Pure. */
+/** The witness as agents see it: one linearizable register (docs/protocol/choosing.md, "The witness"). Pure. */
 import * as z from 'zod/mini'
 import type { FormatRange } from '../protocol/formats.ts'
 import type { Epoch, Incarnation, NodeId } from '../protocol/ids.ts'
 import { digestOf, memberOf } from '../protocol/membership.ts'
-import type { Register, WitnessAnswer, WitnessMemory, WitnessRequest } from '../protocol/messages.ts'
+import type { Register, WitnessMemory } from '../protocol/messages.ts'
 import { acceptedSchema, count, membershipSchema, name, parserOf, registerSchema } from '../wire/membership-schema.ts'
-
-export interface WitnessClient {
-  /** Never rejects: an error is a `failed` answer. A failed swap may still have been executed. */
-  request(request: WitnessRequest, signal?: AbortSignal): Promise<WitnessAnswer>
-  close(): void
-}
 
 export interface Reader {
   readonly node: NodeId

@@ -22,10 +22,7 @@ export interface VolumeUse extends OpenVolume {
   readonly device: string | undefined
 }
 
-export interface VolumeMemory {
-  readonly inherited: readonly VolumeUse[]
-  save(uses: readonly VolumeUse[]): void
-}
+export type VolumeMemory = Pick<VolumeFile, 'inherited' | 'save'>
 
 export interface KernelFiles {
   readonly mountinfo: string
@@ -183,7 +180,7 @@ function readUses(file: string, bootId: string): readonly VolumeUse[] {
 }
 
 /** Saves in the background, because containment must not wait for a disk. The next call repeats a failed or skipped save. */
-export class VolumeFile implements VolumeMemory {
+export class VolumeFile {
   readonly inherited: readonly VolumeUse[]
   readonly #bootId: string
   readonly #file: string

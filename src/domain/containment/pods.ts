@@ -176,11 +176,7 @@ const stillOpen = ({ name, podUid = 'node' }: OpenVolume): Unverified => ({
 
 /** Pauses each pod, and returns those that have not stopped. One pod's failure never keeps the others running. */
 const pauseAll = (control: ProcessControl, workloads: readonly Workload[]): Promise<readonly Unverified[]> =>
-  inTwoSteps(
-    workloads,
-    (one) => control.pause(one),
-    (one) => control.whyNotPaused(one),
-  )
+  inTwoSteps(control, workloads, 'pause', 'whyNotPaused')
 
 /** Resumes the pods one by one, and checks the permit before each and after the last. If `isResumed` is false, the caller must pause them again. */
 async function resumeAll(
@@ -202,13 +198,15 @@ async function resumeAll(
 
 /** Acts on all pods before it checks any, so that one reading of the host serves them all. */
 async function inTwoSteps(
+  control: ProcessControl,
   workloads: readonly Workload[],
-  act: (workload: Workload) => Promise<void>,
-  why: (workload: Workload) => Promise<string | undefined>,
+  act: 'pause' | 'kill',
+  why: 'whyNotPaused' | 'whyNotGone',
 ): Promise<readonly Unverified[]> {
-  const failed = await collect(workloads, (workload) => act(workload).then(() => undefined))
+  const failed = await collect(workloads, (workload) => control[act](workload).then(() => undefined))
   const acted = workloads.filter(({ podUid }) => !failed.some((one) => one.podUid === podUid))
-  return [...failed, ...(await collect(acted, why)).map((one) => ({ ...one, waitsFor: 'tasks' as const }))]
+  const pending = await collect(acted, (workload) => control[why](workload))
+  return [...failed, ...pending.map((one) => ({ ...one, waitsFor: 'tasks' as const }))]
 }
 
 /** Runs concurrently, and reports each failure separately. */
@@ -227,11 +225,7 @@ async function collect(
 
 /** Kills each pod, and returns those that still have processes. */
 const killAll = (control: ProcessControl, workloads: readonly Workload[]): Promise<readonly Unverified[]> =>
-  inTwoSteps(
-    workloads,
-    (one) => control.kill(one),
-    (one) => control.whyNotGone(one),
-  )
+  inTwoSteps(control, workloads, 'kill', 'whyNotGone')
 
 /**
  * Demotes until a fresh reading shows no Primary. After that it asks again only when a Primary appears, so a slow `drbdsetup` does not reset a

@@ -11,7 +11,7 @@ import { createAuthority } from '../../../src/lib/tls.ts'
 import { clusterId } from '../../../src/consensus/protocol/ids.ts'
 import { digestOf, type Membership, nextEpoch } from '../../../src/consensus/protocol/membership.ts'
 import { HttpWitness } from '../../../src/consensus/witness/http-client.ts'
-import type { Reader, WitnessClient } from '../../../src/consensus/witness/register.ts'
+import type { Reader } from '../../../src/consensus/witness/register.ts'
 import { WitnessServer } from '../../../src/consensus/witness/server.ts'
 import { createRegister, FIRST, proposedOf, readerOf, type WitnessBed, witnessContract } from './witness.ts'
 
@@ -30,7 +30,7 @@ interface HttpBed extends WitnessBed {
   port(): number
   stop(): Promise<void>
   start(): Promise<void>
-  clientWith(reader: Reader, change?: { url?: string; tokenFile?: string; caFile?: string; timeoutMs?: number }): WitnessClient
+  clientWith(reader: Reader, change?: { url?: string; tokenFile?: string; caFile?: string; timeoutMs?: number }): HttpWitness
 }
 
 async function openBed(): Promise<HttpBed> {

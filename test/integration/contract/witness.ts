@@ -1,13 +1,14 @@
-/** What every witness must do, whichever register is behind it: the suite runs against any `WitnessClient`. */
+/** What every witness must do, whichever register is behind it: the suite runs against any `HttpWitness`. */
 import { describe, expect, test } from 'vitest'
 import { clusterId, epoch, incarnation, nodeId, room } from '../../../src/consensus/protocol/ids.ts'
 import { digestOf, genesis, type Membership, nextEpoch, withStanding } from '../../../src/consensus/protocol/membership.ts'
 import type { Accepted, Register } from '../../../src/consensus/protocol/messages.ts'
-import type { Reader, WitnessClient } from '../../../src/consensus/witness/register.ts'
+import type { HttpWitness } from '../../../src/consensus/witness/http-client.ts'
+import type { Reader } from '../../../src/consensus/witness/register.ts'
 
 export interface WitnessBed {
   /** A client that reads as `reader`. */
-  client(reader: Reader): WitnessClient
+  client(reader: Reader): HttpWitness
   /** Stops the register and starts it again on the same state; absent where that cannot be done. */
   readonly restart?: () => Promise<void>
 }
@@ -45,7 +46,7 @@ const acceptedOf = (membership: Membership, round = 1): Accepted => ({
 
 let ids = 0
 
-async function readAs(client: WitnessClient, membership: Membership) {
+async function readAs(client: HttpWitness, membership: Membership) {
   const id = ++ids
   const reply = await client.request({ kind: 'read', id, epoch: membership.epoch, digest: digestOf(membership) })
   if (reply.kind !== 'register') throw new Error(`no register: ${JSON.stringify(reply)}`)
@@ -53,10 +54,10 @@ async function readAs(client: WitnessClient, membership: Membership) {
   return reply
 }
 
-const swap = (client: WitnessClient, expectedVersion: number, register: Omit<Register, 'version'>) =>
+const swap = (client: HttpWitness, expectedVersion: number, register: Omit<Register, 'version'>) =>
   client.request({ kind: 'swap', id: ++ids, expectedVersion, register })
 
-export const createRegister = (client: WitnessClient) => swap(client, 0, proposedOf(FIRST))
+export const createRegister = (client: HttpWitness) => swap(client, 0, proposedOf(FIRST))
 
 /** @param open a witness without a register, closed by the caller's own afterEach. */
 export function witnessContract(name: string, open: () => Promise<WitnessBed>): void {

@@ -6,7 +6,7 @@ import { digestOf, genesis, type GenesisNode, type Membership } from '../../../c
 import { firstNames, roomText } from '../../../consensus/protocol/reasons.ts'
 import { type AgreedTimes, differingTimes } from '../../../consensus/protocol/timings.ts'
 import { parseMembership } from '../../../consensus/wire/membership-schema.ts'
-import type { WitnessClient } from '../../../consensus/witness/register.ts'
+import type { HttpWitness } from '../../../consensus/witness/http-client.ts'
 import type { KubeClient } from '../../../lib/kubernetes/client.ts'
 import { isKubeError } from '../../../lib/kubernetes/errors.ts'
 import { AGENT_ANNOTATION, listNodes } from '../../../lib/kubernetes/node.ts'
@@ -33,7 +33,7 @@ import { mismatches, readLeftoverBootGuards, readRegister, readStored } from './
 
 export interface InitOptions {
   readonly client: KubeClient
-  readonly witness: Pick<WitnessClient, 'request'> | undefined
+  readonly witness: Pick<HttpWitness, 'request'> | undefined
   readonly namespace: string
   readonly roomLabel: string
   readonly preferredRoom: string

@@ -1,7 +1,7 @@
 /** Compares what is stored outside this node's state directory with the running cluster, for `roomfence init` and `roomfence check`. */
 import type { Epoch } from '../../../consensus/protocol/ids.ts'
 import { firstNames } from '../../../consensus/protocol/reasons.ts'
-import type { WitnessClient } from '../../../consensus/witness/register.ts'
+import type { HttpWitness } from '../../../consensus/witness/http-client.ts'
 import { readFences } from '../../../domain/failover/fence/fence-object.ts'
 import type { CallOptions, KubeClient } from '../../../lib/kubernetes/client.ts'
 import { isKubeError } from '../../../lib/kubernetes/errors.ts'
@@ -54,7 +54,7 @@ export async function readStored(client: KubeClient, namespace: string, call: Ca
 }
 
 /** Empty if there is no witness, or it does not answer. The read counts as no ack. */
-export async function readRegister(witness: Pick<WitnessClient, 'request'> | undefined): Promise<readonly StoredItem[]> {
+export async function readRegister(witness: Pick<HttpWitness, 'request'> | undefined): Promise<readonly StoredItem[]> {
   const answer = await witness?.request({ kind: 'read', id: 0, epoch: -1 as Epoch, digest: '' })
   return answer?.kind === 'register' ? [{ ...answer.register.membership, kind: 'register', name: 'of the witness' }] : []
 }

@@ -5,6 +5,7 @@ import { openDurableStore } from '../../../lib/disk/durable-store.ts'
 import { runProgram } from '../../../lib/exec.ts'
 import type { Log } from '../../../lib/observe/log.ts'
 import { messageOf } from '../../../lib/problem.ts'
+import { Poll } from '../../../lib/time/poll.ts'
 import type { Configuration } from '../../config/schema.ts'
 import { createCommand, type Instance } from '../instance.ts'
 import { Postgres } from '../postgres.ts'
@@ -32,7 +33,13 @@ export function createDatastore({ configuration, instance, ...options }: Configu
       ? new Postgres({ connectionFile: datastore.connectionFile, otherName, timeoutMs: CALL_TIMEOUT_MS, hostReportFile })
       : createCommand({ program: datastore.program, timeoutMs: CALL_TIMEOUT_MS })
   const directory = join(stateDirectory, 'datastore')
-  const rebuilder = new StandbyRebuilder(datastore.onOld, options.nowMs, options.log)
+  const { nowMs, log } = options
+  const rebuild = async (): Promise<void> => {
+    if (datastore.onOld.length === 0) return
+    log.warn('datastore: onOld rebuilds the local instance as a standby')
+    await runConfigured('onOld', datastore.onOld, MAX_COPY_MS, log)
+  }
+  const rebuilding = new Poll(rebuild, { nowMs, everyMs: RETRY_AFTER_MS, onError: () => {} })
   return new Datastore({
     ...options,
     instance: instance ?? configured,
@@ -41,8 +48,8 @@ export function createDatastore({ configuration, instance, ...options }: Configu
     mayGiveUpMs: datastore.mayGiveUpMs,
     isDryRun,
     openStore: () => openDurableStore({ directory, name: 'datastore', parse: parseStoredDatastore, isReplaceable: true }),
-    onPromotion: () => runConfigured('onPromotion', datastore.onPromotion, CALL_TIMEOUT_MS, options.log),
-    rebuild: () => rebuilder.start(),
+    onPromotion: () => runConfigured('onPromotion', datastore.onPromotion, CALL_TIMEOUT_MS, log),
+    rebuild: () => rebuilding.runIfDue(),
   })
 }
 
@@ -60,28 +67,5 @@ async function runConfigured(field: string, [program, ...args]: readonly string[
     if (exitCode !== 0) log.error(`datastore: ${field} exited with code ${exitCode}: ${stderr.trim().slice(0, 500)}`)
   } catch (error) {
     log.error({ error }, `datastore: ${field}: ${messageOf(error)}`)
-  }
-}
-
-/** Runs one rebuild at a time, with a pause between attempts. */
-class StandbyRebuilder {
-  readonly #onOld: readonly string[]
-  readonly #nowMs: () => number
-  readonly #log: Log
-  #notBeforeMs = -Infinity
-
-  constructor(onOld: readonly string[], nowMs: () => number, log: Log) {
-    this.#onOld = onOld
-    this.#nowMs = nowMs
-    this.#log = log
-  }
-
-  start(): void {
-    if (this.#onOld.length === 0 || this.#nowMs() < this.#notBeforeMs) return
-    this.#notBeforeMs = Infinity
-    this.#log.warn('datastore: onOld rebuilds the local instance as a standby')
-    void runConfigured('onOld', this.#onOld, MAX_COPY_MS, this.#log).finally(() => {
-      this.#notBeforeMs = this.#nowMs() + RETRY_AFTER_MS
-    })
   }
 }

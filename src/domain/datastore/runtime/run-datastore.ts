@@ -3,7 +3,7 @@ import type { NodeId } from '../../../consensus/protocol/ids.ts'
 import { type Membership, memberOf } from '../../../consensus/protocol/membership.ts'
 import { nodeProof, stopsAtMs } from '../../../consensus/protocol/proof.ts'
 import { hasPermit, waitsForApiAlone } from '../../../consensus/protocol/running.ts'
-import { proofTimesOf, type State } from '../../../consensus/protocol/state.ts'
+import { proofTimesOf } from '../../../consensus/protocol/state.ts'
 import type { DatastoreStatement } from '../../../consensus/wire/statements.ts'
 import type { Received } from '../../../consensus/wire/transport.ts'
 import type { Metrics } from '../../../lib/observe/metrics.ts'
@@ -144,12 +144,24 @@ export class Datastore {
   }
 
   status(): DatastoreStatus {
-    return datastoreStatus(this.#options.other, this.#last, {
-      isInSync: this.#isInSync(),
-      facts: this.#facts,
-      step: this.#step,
-      whyNoVote: this.voteWait(),
-    })
+    const { facts, step } = this.decision()
+    const { reading, problem } = this.#last
+    const { role = 'unknown', isReleased = false, isClosed = false, otherTools = [] } = reading ?? {}
+    const isInSync = this.#isInSync()
+    const weakness = facts && isReleaseAsked(facts) ? (reading?.isWaiting === true ? TO_RELEASE : RELEASED) : (reading?.weakness ?? '')
+    return {
+      other: this.#options.other,
+      role,
+      problem: problem === '' ? null : problem,
+      isInSync,
+      weakness: isInSync || weakness === '' ? null : weakness,
+      isReleased,
+      isClosed,
+      otherTools,
+      waits: step.kind === 'wait' ? { reason: step.reason, next: step.next } : null,
+      voteWait: this.voteWait() ?? null,
+      ...(reading && facts && { unmet: readinessProblems(facts) }),
+    }
   }
 
   /** The latest step, and the facts from which it followed. */
@@ -193,8 +205,10 @@ export class Datastore {
     await (await this.#opening)?.close()
   }
 
+  /** Whether the primary's node reports that both instances have every acknowledged write. */
   #isInSync(): boolean {
-    return isVouchedFor(this.#last, this.#heard, this.#self, this.#options.nowMs())
+    if (typeof this.#last.statement?.vouchesFor === 'string') return true
+    return this.#heard?.statement.vouchesFor === this.#self && this.#options.nowMs() - this.#heard.atMs < IN_SYNC_MS
   }
 
   #voteFacts(): VoteFacts | undefined {
@@ -288,7 +302,7 @@ export class Datastore {
 
   /** Reads, plans and performs one step. @returns whether another round must follow immediately */
   async #round(): Promise<boolean> {
-    const { metrics, nowMs, state, other, mayGiveUpMs, log, onPromotion, rebuild } = this.#options
+    const { metrics, nowMs, state, log, onPromotion, rebuild } = this.#options
     if (!this.#membership) return false
     const memory = await this.#openMemory(this.#membership.epoch)
     const decidedOn = this.#membership
@@ -299,12 +313,7 @@ export class Datastore {
     if (this.#last.isDown) this.#securedAtMs = beganAtMs
     if (!reading) return false
     if (reading.isFollowing) this.#followedAtMs = nowMs()
-    const nodes = nodesNow(
-      state(),
-      { other, lastAction: this.#lastAction, mayGiveUpMs, sent: this.#sent, followedAtMs: this.#followedAtMs, heard: this.#heard },
-      nowMs(),
-    )
-    this.#facts = { ...nodes, membership: decidedOn, reading, stored: memory.current() }
+    this.#facts = { ...this.#nodeFacts(), membership: decidedOn, reading, stored: memory.current() }
     if (isSecured(this.#facts)) this.#securedAtMs = beganAtMs
     // Without a permit, the other node may not have learned of this node's un-fence yet.
     if (hasPermit(state(), nowMs())) this.#facts = await rememberNewest(this.#facts, memory)
@@ -332,6 +341,31 @@ export class Datastore {
     }
     if (step.kind === 'wait' && step.mayBeMadeAnew === true && this.#mayAct(false, decidedOn)) rebuild()
     return false
+  }
+
+  /** The facts about the two nodes, apart from their instances. */
+  #nodeFacts(): Omit<TakeoverFacts, 'membership' | 'reading' | 'stored'> {
+    const { other, mayGiveUpMs } = this.#options
+    const state = this.#options.state()
+    const nowMs = this.#options.nowMs()
+    const proof = nodeProof(state, other, nowMs)
+    const heardAtMs = state.process.contacts.get(other)?.heardAtMs ?? -Infinity
+    // A node that is known to have killed its workloads may still run its datastore.
+    return {
+      self: state.self.node,
+      other,
+      lastAction: this.#lastAction,
+      otherAliveAtMs: Math.max(heardAtMs, this.#followedAtMs),
+      isOtherOff: proof.isProved && proof.kind === 'human',
+      isContained: state.process.containment.target !== 'none' && !waitsForApiAlone(state, nowMs),
+      isStarting: isStarting(state.process, nowMs),
+      heard: this.#heard,
+      mayGiveUpMs,
+      answeredAtMs: answeredAtMs(this.#sent, this.#heard),
+      isWithdrawn: isWithdrawn(this.#sent, this.#heard),
+      otherStopsAtMs: stopsAtMs(state, other, countedOnUntilMs(this.#heard, proofTimesOf(state).clockRateError)),
+      nowMs,
+    }
   }
 
   async #runRounds(): Promise<void> {
@@ -362,10 +396,6 @@ export class Datastore {
   }
 }
 
-/** Whether the primary's node reports that both instances have every acknowledged write. */
-const isVouchedFor = ({ statement }: LastRead, heard: OtherStatement | undefined, self: NodeId, nowMs: number): boolean =>
-  typeof statement?.vouchesFor === 'string' || (heard?.statement.vouchesFor === self && nowMs - heard.atMs < IN_SYNC_MS)
-
 async function rememberNewest(facts: TakeoverFacts, memory: DatastoreMemory): Promise<TakeoverFacts> {
   const { epoch } = facts.membership
   if (!isNewest(facts) || facts.stored.newestEpoch >= epoch) return facts
@@ -373,41 +403,7 @@ async function rememberNewest(facts: TakeoverFacts, memory: DatastoreMemory): Pr
   return { ...facts, stored: memory.current() }
 }
 
-/** The facts about the two nodes, apart from their instances. */
-function nodesNow(
-  state: State,
-  {
-    other,
-    lastAction,
-    mayGiveUpMs,
-    sent,
-    followedAtMs,
-    heard,
-  }: Pick<TakeoverFacts, 'other' | 'lastAction' | 'mayGiveUpMs' | 'heard'> & { readonly sent: Sent; readonly followedAtMs: number },
-  nowMs: number,
-): Omit<TakeoverFacts, 'membership' | 'reading' | 'stored'> {
-  const proof = nodeProof(state, other, nowMs)
-  const heardAtMs = state.process.contacts.get(other)?.heardAtMs ?? -Infinity
-  // A node that is known to have killed its workloads may still run its datastore.
-  return {
-    self: state.self.node,
-    other,
-    lastAction,
-    otherAliveAtMs: Math.max(heardAtMs, followedAtMs),
-    isOtherOff: proof.isProved && proof.kind === 'human',
-    isContained: state.process.containment.target !== 'none' && !waitsForApiAlone(state, nowMs),
-    isStarting: isStarting(state.process, nowMs),
-    heard,
-    mayGiveUpMs,
-    answeredAtMs: answeredAtMs(sent, heard),
-    isWithdrawn: isWithdrawn(sent, heard),
-    otherStopsAtMs: stopsAtMs(state, other, countedOnUntilMs(heard, proofTimesOf(state).clockRateError)),
-    nowMs,
-  }
-}
-
-// The status of the local datastore instance. Pure.
-
+/** The status of the local datastore instance. */
 export interface DatastoreStatus {
   /** The node with the other instance. */
   readonly other: string
@@ -433,32 +429,3 @@ export interface DatastoreStatus {
 
 const RELEASED = 'an operator has allowed writes without the standby. To end that: roomfence end-release-datastore --by NAME'
 const TO_RELEASE = 'an operator has allowed writes without the standby, which takes effect when the other node has been told'
-
-interface Findings {
-  readonly isInSync: boolean
-  readonly facts: TakeoverFacts | undefined
-  readonly step: TakeoverStep
-  readonly whyNoVote: string | undefined
-}
-
-function datastoreStatus(
-  other: string,
-  { reading, problem }: { readonly reading: InstanceReading | undefined; readonly problem: string },
-  { isInSync, facts, step, whyNoVote }: Findings,
-): DatastoreStatus {
-  const { role = 'unknown', isReleased = false, isClosed = false, otherTools = [] } = reading ?? {}
-  const weakness = facts && isReleaseAsked(facts) ? (reading?.isWaiting === true ? TO_RELEASE : RELEASED) : (reading?.weakness ?? '')
-  return {
-    other,
-    role,
-    problem: problem === '' ? null : problem,
-    isInSync,
-    weakness: isInSync || weakness === '' ? null : weakness,
-    isReleased,
-    isClosed,
-    otherTools,
-    waits: step.kind === 'wait' ? { reason: step.reason, next: step.next } : null,
-    voteWait: whyNoVote ?? null,
-    ...(reading && facts && { unmet: readinessProblems(facts) }),
-  }
-}

@@ -2,6 +2,7 @@
 import type { DurableStore } from '../../../lib/disk/durable-store.ts'
 import { fieldsOf, wholeField } from '../../../lib/disk/state-file.ts'
 import type { Log } from '../../../lib/observe/log.ts'
+import { Semaphore } from '../../../lib/time/poll.ts'
 import { type StoredDatastore, newMemory } from '../takeover.ts'
 
 export type OpenStore = () => Promise<DurableStore<StoredDatastore>>
@@ -22,8 +23,9 @@ export function parseStoredDatastore(value: unknown): StoredDatastore {
 
 export class DatastoreMemory {
   readonly #store: DurableStore<StoredDatastore>
+  /** Changes are serialized, so that none overwrites another. */
+  readonly #changes = new Semaphore(1)
   #stored: StoredDatastore
-  #last: Promise<void> = Promise.resolve()
 
   /**
    * An unreadable file is discarded, which leaves its decisions to an operator. @param epoch the present one. A new memory counts all earlier
@@ -42,18 +44,14 @@ export class DatastoreMemory {
 
   /** Resolves when it is on disk; rejects when it cannot be written, and then nothing has changed. */
   change(change: Partial<StoredDatastore>): Promise<void> {
-    // Changes are serialized, so that none overwrites another.
-    this.#last = this.#last.catch(() => {}).then(async () => this.#save(change))
-    return this.#last
+    return this.#changes.run(async () => {
+      const next = { ...this.#stored, ...change }
+      await this.#store.save(next)
+      this.#stored = next
+    })
   }
 
   async close(): Promise<void> {
     await this.#store.close()
-  }
-
-  async #save(change: Partial<StoredDatastore>): Promise<void> {
-    const next = { ...this.#stored, ...change }
-    await this.#store.save(next)
-    this.#stored = next
   }
 }
