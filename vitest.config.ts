@@ -4,7 +4,7 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node'
 
 /** The tests that start real programs. Each npm script `test:NAME` selects one suite through ROOMFENCE_SUITE. */
 const suites = {
-  plays: 'test/e2e/demo/{core-scenarios,other-scenarios,npm-package}.test.ts',
+  plays: 'test/e2e/demo/{core-scenarios,other-scenarios,control-plane-verdict,npm-package}.test.ts',
   docs: 'test/e2e/docs/*.test.ts',
   seen: 'test/e2e/ui/*.test.ts',
   pod: 'test/e2e/pod/*.test.ts',

@@ -9,6 +9,8 @@ import { runAgent } from '../../../src/app/agent/run.ts'
 import { genesisPath, readGenesis } from '../../../src/app/agent/state/membership-source.ts'
 import type { Register, WitnessAnswer, WitnessRequest } from '../../../src/consensus/protocol/messages.ts'
 import { loadConfiguration } from '../../../src/domain/config/load.ts'
+import { readCluster } from '../../../src/domain/failover/capacity/read-cluster.ts'
+import { controlPlaneProblems } from '../../../src/report/room-loss/control-plane.ts'
 import { freeUdpPort } from '../../../src/testbed/stand-ins/link/ports.ts'
 import { createFailoverBed, type FailoverBed } from '../../support/failover-bed.ts'
 import { until } from '../../support/timing.ts'
@@ -70,8 +72,10 @@ const initOptions = ({ client }: FailoverBed) => ({
 
 const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms))
 
-test('an installation pauses nothing, however long the agents waited for it', async () => {
+test('an installation pauses nothing, however long the agents waited for it, and accepts a control plane in one room', async () => {
   const bed = await createCluster()
+  const labels = { 'node-role.kubernetes.io/control-plane': 'true', 'node-role.kubernetes.io/etcd': 'true' }
+  await bed.client.patchMerge('/api/v1/nodes/b1', { metadata: { labels } })
   const nodes = [await startNode(bed, 'a1'), await startNode(bed, 'b1')]
   await sleep(2 * RESTART_GRACE_MS)
   let pauses = 0
@@ -80,6 +84,9 @@ test('an installation pauses nothing, however long the agents waited for it', as
   await initialise(initOptions(bed))
   for (const node of nodes) while ((await node.status()).permitRemainingSeconds <= 0) await sleep(50)
   expect(pauses).toBe(0)
+  const settings = { roomLabel: 'topology.kubernetes.io/zone', rooms: ['room-a', 'room-b'], stated: {}, hasTakeover: false }
+  const problems = controlPlaneProblems('room-b', await readCluster(bed.client), settings)
+  expect(problems.map(({ code }) => code)).toEqual(['ControlPlaneLost', 'ControlPlaneLost'])
 })
 
 test('init creates nothing from addresses that agents cannot parse', async () => {

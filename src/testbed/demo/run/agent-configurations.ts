@@ -143,10 +143,10 @@ async function configurationOf(node: PlacedNode, nodes: readonly PlacedNode[], l
   const witnessAddress = await network.tcp({ from: here, to: WITNESS_SITE, target: witness.address })
   const kubeconfig = join(directory, `${name}.kubeconfig`)
   writeFileSync(kubeconfig, api.kubeconfig(agentToken, `https://${inUrl(apiAddress)}`), { mode: 0o600 })
+  const { controlPlane = 'outside' } = options
   return {
     node: name,
-    // The embedded API server runs in neither room.
-    cluster: { namespace, kubeconfig, controlPlane: { etcd: ['outside'], apiServers: ['outside'] } },
+    cluster: { namespace, kubeconfig, controlPlane: { etcd: [controlPlane], apiServers: [controlPlane] } },
     paths: PATHS.map((path) => ({ name: path, listenHost: host, listenPort: listening.get(name)?.get(path)?.port })),
     ...(options.isDirect ? {} : { peerAddresses: await linksToPeers(node, nodes, listening, network) }),
     keys: { file: keyFileOf(context, name) },

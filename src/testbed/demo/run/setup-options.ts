@@ -16,6 +16,8 @@ export interface SetupOptions {
   readonly rejoinAfterMs: number
   /** See `Scenario`. */
   readonly hasVersionBefore?: boolean | undefined
+  /** The room of the control plane, as the agents' configurations state it. The embedded API server really runs in neither room. */
+  readonly controlPlane?: string
   readonly hasDiskless?: boolean | undefined
   readonly isDirect?: boolean | undefined
   readonly hasDatastore?: boolean | undefined
