@@ -37,8 +37,20 @@ const leftOf = (temporary: string): readonly string[] =>
     }
   })
 
+/** Follows the link as a browser does, and returns the first content that the page receives. */
+async function firstUpdateOf(link: string): Promise<string> {
+  const cookie = (await fetch(link, { redirect: 'manual' })).headers.get('set-cookie')?.split(';')[0] ?? ''
+  const { body } = await fetch(new URL('/live', link), { headers: { cookie } })
+  let text = ''
+  for await (const chunk of body?.pipeThrough(new TextDecoderStream()) ?? []) {
+    text += chunk
+    if (/^data: .*\n\n/m.test(text)) break
+  }
+  return text
+}
+
 describe('the demo as a user runs it', () => {
-  test('keeps running for kubectl, follows key presses, and leaves nothing behind', async () => {
+  test('keeps running for kubectl, links to its live page, follows key presses, and leaves nothing behind', async () => {
     const { child, until, ended, output, temporary } = startProgram(['--stay'])
     try {
       await until('q  end it')
@@ -46,6 +58,7 @@ describe('the demo as a user runs it', () => {
       child.stdin.write('b')
       await until(/Fenced: room-b/)
       await until(/All \d+ VMs write/)
+      expect(await firstUpdateOf(/^Status page.*(http\S+)/m.exec(output())?.[1] ?? '')).toContain('room-b is fenced')
       child.stdin.write('sq')
       expect([await ended, readdirSync(temporary)], output()).toEqual([0, []])
       expect(output()).toContain('It is fenced already')

@@ -40,6 +40,17 @@ test("a VM's bar is divided into detection, proof, restart and readiness", () =>
   expect(incident).toContain('aria-label="detection 7.0 s, down 53.0 s"')
 })
 
+test("the timeline marks the fence and the operator's actions", () => {
+  const [incident] = overview.incidents.map((one) => ({
+    ...one,
+    fences: one.fences.map((summary) => ({ ...summary, confirmed: { at: at(13), by: 'ada' } })),
+    unfenced: { at: at(19), by: 'bob' },
+  }))
+  const part = partsOf({ ...overview, incidents: [incident!] }, '').incident
+  expect(part.match(/(?<=<text class="mark"[^>]*>)[^<]+/g)).toEqual(['fence', 'confirmed', 'un-fence'])
+  expect(plain(part)).toMatch(/01:24:07 fence-1: b1, b2 fenced .* 01:24:13 ada confirmed that the nodes are off 01:24:19 un-fenced by bob$/)
+})
+
 test('names and messages from the cluster stay text, on the page and in the report', () => {
   const report = overview.incidents.map((incident) => documentOf(reportParts(incident, [fence], overview, at(60)))).join()
   for (const text of [report, Object.values(partsOf(overview, '')).join()]) {
