@@ -10,6 +10,7 @@ export interface Browser {
 }
 
 export interface Page {
+  readonly navigate: (url: string) => Promise<void>
   /** The value of an expression in the page; a JSON value. */
   readonly evaluate: (expression: string) => Promise<unknown>
   /** PNG, as high as the page is, or so many pixels at most. */
@@ -89,6 +90,7 @@ export async function openBrowser(): Promise<Browser> {
       }
       return {
         evaluate,
+        navigate: async (next) => void (await here('Page.navigate', { url: next })),
         emulate: async ({ scheme, media = '', ...how }) => {
           ;({ width } = how)
           await size(height)

@@ -25,15 +25,21 @@ test('the page of 1,000 VMs fits every width, and its table can be filtered', as
   const page = await browser.open(`file://${folder}/page.html`, 1_280, 800)
   const shown = async (): Promise<unknown> => page.evaluate('document.getElementById("shown")?.textContent')
   await expect.poll(shown, { timeout: 60_000 }).toBe('1000 of 1000')
-  for (const width of [1_280, 320]) {
-    await page.emulate({ width, scheme: 'dark' })
+  for (const [width, scheme] of [
+    [1_280, 'dark'],
+    [1_280, 'light'],
+    [320, 'dark'],
+    [320, 'light'],
+  ] as const) {
+    await page.emulate({ width, scheme })
     expect(
       await page.evaluate(
         '[document.documentElement.scrollWidth, document.getElementById("vms").scrollWidth].every((one) => one <= innerWidth)',
       ),
     ).toBe(true)
     expect(await page.evaluate('innerWidth')).toBe(width)
-    if (process.env['SCREENSHOTS']) writeFileSync(join(process.env['SCREENSHOTS'], `large-${width}.png`), await page.screenshot(1_700))
+    if (process.env['SCREENSHOTS'])
+      writeFileSync(join(process.env['SCREENSHOTS'], `large-${width}-${scheme}.png`), await page.screenshot(1_700))
   }
   await page.evaluate('document.getElementById("kind").value = "stopped"; filter()')
   expect(await shown()).toBe('250 of 1000')

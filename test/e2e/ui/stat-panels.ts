@@ -1,12 +1,13 @@
-/** What Grafana would show in the dashboard's stat panels and tables, by the transformations and colours of its own library, `@grafana/data`. */
+/** What Grafana would show in the dashboard's panels, by the transformations and colours of its own library, `@grafana/data`. */
 import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
+import type { Scraping } from './scrape.ts'
 
 interface Panel {
   readonly title: string
   readonly type: string
-  readonly targets: readonly { readonly expr: string; readonly refId: string }[]
+  readonly targets: readonly { readonly expr: string; readonly refId: string; readonly legendFormat: string }[]
   readonly transformations: readonly { readonly id: string; readonly options: object }[]
   readonly fieldConfig: { readonly defaults: object }
   readonly options: { readonly reduceOptions: object }
@@ -36,15 +37,20 @@ function loadLibrary(folder: string) {
 /** Loading blocks this process for seconds, so it must not wait until a demo runs in it. */
 const { library, rxjs } = loadLibrary(GRAFANA_DATA)
 
+const theme = library.createTheme()
+const colours = new Map(
+  ['green', 'red', 'orange', 'yellow', 'blue', 'gray'].map((name) => [theme.visualization.getColorByName(name), name]),
+)
+
+const filled = (expr: string, clusters: string): string => expr.replaceAll('$cluster', clusters).replaceAll(/"\$\w+"/g, '".*"')
+
 interface Frame {
   readonly fields: readonly { readonly values: readonly unknown[] }[]
   readonly length: number
 }
 
 async function framesOf({ targets, transformations, fieldConfig }: Panel, query: Query, clusters: string): Promise<readonly Frame[]> {
-  const results = await Promise.all(
-    targets.map(async ({ expr }) => query(expr.replaceAll('$cluster', clusters).replaceAll(/"\$\w+"/g, '".*"'))),
-  )
+  const results = await Promise.all(targets.map(async ({ expr }) => query(filled(expr, clusters))))
   // The table format of the Prometheus data source: one text field for each label, and the value.
   const tables = results.map((samples, index) => {
     const labels = Object.keys(samples[0]?.metric ?? {}).map((name) => ({
@@ -77,10 +83,6 @@ export async function tableRows(query: Query, title: string): Promise<readonly R
 
 /** By panel title, each value as `name: text (colour)`. */
 export async function statPanels(query: Query, clusters = 'demo'): Promise<Readonly<Record<string, readonly string[]>>> {
-  const theme = library.createTheme()
-  const colours = new Map(
-    ['green', 'red', 'orange', 'yellow', 'blue', 'gray'].map((name) => [theme.visualization.getColorByName(name), name]),
-  )
   const valuesOf = async (panel: Panel): Promise<readonly string[]> => {
     const { fieldConfig, options } = panel
     const data = await framesOf(panel, query, clusters)
@@ -97,4 +99,29 @@ export async function statPanels(query: Query, clusters = 'demo'): Promise<Reado
   }
   const stats = panels.filter(({ type }) => type === 'stat')
   return Object.fromEntries(await Promise.all(stats.map(async (panel) => [panel.title, await valuesOf(panel)] as const)))
+}
+
+/** By the name of each row of a state timeline, its states from left to right as `text (colour)`. */
+export async function timelineRows(query: Scraping['query'], title: string): Promise<Readonly<Record<string, readonly string[]>>> {
+  const { targets: [target] = [], fieldConfig } = panels.find((one) => one.title === title) ?? {}
+  const rows = (target ? await query(filled(target.expr, '.*')) : []).map(({ metric, values }) => {
+    const displayNameFromDS = library.renderLegendFormat(target?.legendFormat, metric)
+    const frame = library.toDataFrame({
+      fields: [
+        { name: 'Time', type: 'time', values: values.map(([seconds]) => 1_000 * seconds) },
+        {
+          name: 'Value',
+          type: 'number',
+          labels: metric,
+          config: { ...fieldConfig?.defaults, displayNameFromDS },
+          values: values.map(([, value]) => Number(value)),
+        },
+      ],
+    })
+    const [, field] = frame.fields
+    const display: (value: number) => Readonly<Record<string, string>> = library.getDisplayProcessor({ field, theme })
+    const states = (field.values as readonly number[]).map(display).map(({ text, color }) => `${text} (${colours.get(color) ?? color})`)
+    return [library.getFieldDisplayName(field, frame), states.filter((state, index) => state !== states[index - 1])]
+  })
+  return Object.fromEntries(rows)
 }

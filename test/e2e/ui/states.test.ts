@@ -5,12 +5,12 @@
  */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { afterAll, beforeAll, expect, inject, test, vi } from 'vitest'
+import { afterAll, beforeAll, expect, inject, onTestFinished, test, vi } from 'vitest'
 import { parse } from 'yaml'
 import type { AgentStatus } from '../../../src/app/agent/queries/status.ts'
 import { readAgent } from '../../../src/app/agent/requests/client.ts'
-import { partsOf } from '../../../src/app/cli/page/parts.ts'
 import { statusText } from '../../../src/app/cli/status.ts'
+import type { Incident } from '../../../src/domain/failover/outcome/losses.ts'
 import type { CheckResult } from '../../../src/report/check.ts'
 import type { Overview } from '../../../src/report/conditions/overview.ts'
 import { type Controls, createControls, expectedVms, runCommand } from '../../../src/testbed/demo/run/controls.ts'
@@ -27,12 +27,13 @@ import {
   vmsOn,
 } from '../../../src/testbed/demo/run/outcomes.ts'
 import { startProgress } from '../../../src/testbed/demo/run/progress.ts'
-import { type Demo, setUp } from '../../../src/testbed/demo/run/setup.ts'
+import { type Demo, KUBECONFIG, setUp } from '../../../src/testbed/demo/run/setup.ts'
+import { tableOf } from '../../../src/testbed/stand-ins/apiserver/tables.ts'
 import { DEMO_NAMESPACE } from '../../../src/testbed/stand-ins/cluster/fixtures.ts'
 import { type Browser, openBrowser, type Page } from '../../support/browser.ts'
 import { withoutAgent } from '../../support/metrics-page.ts'
 import { scrape, type Scraping } from './scrape.ts'
-import { statPanels, tableRows } from './stat-panels.ts'
+import { statPanels, tableRows, timelineRows } from './stat-panels.ts'
 import { linkOf } from './watch-page.ts'
 
 const { program, compileCache } = inject('bundle')
@@ -46,6 +47,10 @@ let controls: Controls
 let scraping: Scraping
 let browser: Browser
 let page: Page
+/** By node, the address of its page. */
+const addresses = new Map<string, string>()
+/** Shows those pages one after the other. */
+let otherPage: Page
 
 beforeAll(async () => {
   process.env['NODE_COMPILE_CACHE'] = compileCache
@@ -73,7 +78,15 @@ beforeAll(async () => {
   const { link, end } = await linkOf(run, directory)
   endings.add(async () => end())
   page = await browser.open(link, 1_280, 800)
+  otherPage = await browser.open('about:blank', 1_280, 800)
   await allWrite(controls, expectedVms(controls), 90_000)
+  addresses.set('a1', new URL('/', link).href)
+  for (const node of ['a2', 'b1', 'b2']) {
+    const other = await linkOf(run, directory, node)
+    endings.add(async () => other.end())
+    await expectPage(other.link, ({ source }) => expect(source).toContain(node))
+    addresses.set(node, new URL('/', other.link).href)
+  }
 })
 afterAll(async () => {
   await endings.run()
@@ -87,6 +100,27 @@ async function surfacesOf(node: string) {
     checks: (await readAgent(stateDirectory, '/check')) as readonly CheckResult[],
     metrics: withoutAgent(await (await fetch(`http://${observe.host}:${observe.port}/metrics`)).text()),
   }
+}
+
+const READ_PAGE = `document.querySelector('h1') && {
+  word: document.querySelector('h1').textContent,
+  source: document.getElementById('source').textContent,
+  lead: document.querySelector('.lead').textContent,
+  rows: [...document.querySelectorAll('#vms tbody tr')].map((row) => [...row.cells].map((cell) => cell.textContent)),
+}`
+
+interface Shown {
+  readonly word: string
+  readonly source: string
+  readonly lead: string
+  readonly rows: readonly (readonly string[])[]
+}
+
+/** The page is closed afterwards, because an open one asks its agent every second. */
+async function expectPage(address: string, check: (shown: Shown) => void): Promise<void> {
+  await otherPage.navigate(address)
+  await vi.waitFor(async () => check((await otherPage.evaluate(READ_PAGE)) as Shown), { ...SOON, interval: 250 })
+  await otherPage.navigate('about:blank')
 }
 
 /** At both widths and in both schemes, nothing is wider than the screen. */
@@ -132,7 +166,6 @@ async function expectEverywhere(name: string, { answer, firstLine, verdicts, fai
         checks.filter(({ outcome }) => outcome === 'fail').map(({ id }) => id),
         text,
       ).toEqual(failing)
-      expect(partsOf(overview, '').title).toBe(`${WORDS[answer]}: roomfence`)
       expect(metrics).toContain(`roomfence_vms{state="running"} ${running.length}\n`)
       expect(metrics.match(/(?<=^roomfence_room_survivable\S+ )\d/gm) ?? []).toEqual(
         verdicts.flatMap((one) => ({ yes: ['1'], no: ['0'] })[one] ?? []),
@@ -141,8 +174,24 @@ async function expectEverywhere(name: string, { answer, firstLine, verdicts, fai
     expect(await page.evaluate('document.querySelector("h1").textContent')).toBe(WORDS[answer])
     expect(await statPanels(scraping.instant)).toMatchObject(panels)
   }, SOON)
+  for (const node of nodes ?? demo.rooms.nodes.keys())
+    await expectPage(addresses.get(node) ?? '', ({ word, source, lead, rows }) => {
+      const running = rows.flatMap(([vm = '', state = '']) => (state.endsWith('running') ? vm.replace(`${DEMO_NAMESPACE}/`, '') : []))
+      expect([word, source]).toEqual([WORDS[answer], expect.stringContaining(`As ${node} sees it`)])
+      expect(`NOW: ${lead}`).toMatch(firstLine)
+      expect(running.filter(isVm).sort(), `the page of ${node}`).toEqual([...controls.writing()].filter(isVm).sort())
+    })
   await expectLayout(page, name)
   expect(controls.wrongs).toEqual([])
+}
+
+/** The column Down of the table that `kubectl get fences` prints. */
+function downColumn(): readonly unknown[] {
+  const { columnDefinitions, rows } = tableOf(demo.store.resource('fences')!, { items: demo.store.list('fences') }) as {
+    readonly columnDefinitions: readonly { readonly name: string }[]
+    readonly rows: readonly { readonly cells: readonly unknown[] }[]
+  }
+  return rows.map(({ cells }) => cells[columnDefinitions.findIndex(({ name }) => name === 'Down')])
 }
 
 const rooms = (a: string, b: string) => [`demo room-a: ${a}`, `demo room-b: ${b}`]
@@ -169,7 +218,7 @@ test('every surface shows a healthy site', async () => {
   await expectEverywhere('healthy', { ...HEALTHY, firstLine: /Nothing to do\.$/ })
 })
 
-test('a normal failover calls no operator, and mentions no proof', async () => {
+test('a normal failover calls no operator, and mentions no epoch, permit or proof', async () => {
   const texts = new Set<string>()
   const read = async (): Promise<unknown> => texts.add(statusText((await surfacesOf('a2')).status, false))
   const timer = setInterval(() => void read().catch(() => {}), 2_000)
@@ -177,7 +226,7 @@ test('a normal failover calls no operator, and mentions no proof', async () => {
   await expectEverywhere('failover', { ...FAILED_OVER, nodes: inA() })
   if (screenshots) writeFileSync(join(screenshots, 'during-failover.txt'), [...texts].join('\n'))
   expect([...texts].join()).toContain('Nothing to do.')
-  expect([...texts].join()).not.toMatch(/OPERATOR IS NEEDED|proof|proves|confirm-dead/)
+  expect([...texts].join()).not.toMatch(/OPERATOR IS NEEDED|epoch|permit|proof|proves|confirm-dead|[^-]room room-/)
   await savePicture('page-yes', 1_280, 890)
   await controls.powerOn(B)
   await bringBack(controls, B)
@@ -271,6 +320,9 @@ test('every surface shows a room that is short of capacity', async () => {
     failing: ['RoomNotSurvivable'],
     panels: { 'May it be lost now?': rooms('yes (green)', 'no (orange)'), 'VMs not protected': [expect.stringMatching(/\(orange\)$/)] },
   })
+  await expect
+    .poll(async () => (await tableRows(scraping.instant, 'VMs that would stay down')).filter((row) => row['Cluster'] === 'demo'), SOON)
+    .toEqual([{ Cluster: 'demo', VM: `${DEMO_NAMESPACE}/${PINNED}`, Room: B, Reason: 'NoPlace' }])
 })
 
 test('every surface shows a VM that stays down', async () => {
@@ -284,7 +336,7 @@ test('every surface shows a VM that stays down', async () => {
     panels: { 'VMs not running': ['demo: 1 (red)'] },
   })
   await savePicture('page-no', 390, 1_500)
-  await expect.poll(() => JSON.stringify(demo.store.list('fences')), SOON).toContain('"down":1')
+  await expect.poll(downColumn, SOON).toContain(1)
   await page.evaluate('document.getElementById("kind").value = "stopped"; document.getElementById("search").value = "erp down"; filter()')
   expect(
     await page.evaluate('[...document.querySelectorAll("#vms tbody tr:not([hidden])")].map((row) => row.cells[0].textContent)'),
@@ -306,6 +358,35 @@ test("the dashboard's tables name the VM that is down, and its fence", async () 
   const fences = await rowsOf('Fences')
   expect(fences.filter((row) => row['VMs down'] === 1)).toMatchObject([{ Fence: down[0]?.['Fence'], 'Room or nodes': B, Cause: 'loss' }])
   expect(fences.filter((row) => row['Fence'] === 'fence-1')).toMatchObject([{ 'VMs down': 0, 'Un-fenced': expect.any(Number) }])
+})
+
+test("the dashboard's timeline has each node's states in order, also for two clusters", async () => {
+  const rows = await timelineRows(scraping.query, 'Nodes')
+  const [votes, fenced, silent, maintenance] = ['votes (green)', 'fenced (red)', 'SILENT (orange)', 'in maintenance (blue)']
+  // A scrape can miss the seconds without a vote, and the silence before a prompt fence.
+  const lasting = (name: string) =>
+    rows[name]
+      ?.filter((state) => state !== 'no vote yet (yellow)' && state !== silent)
+      .filter((state, index, all) => state !== all[index - 1])
+  expect(lasting('demo room-a a2')).toEqual([votes, maintenance, votes])
+  expect(lasting('demo room-b b1')).toEqual([votes, fenced, votes, fenced, votes, fenced])
+  expect(lasting('demo room-b b2')).toEqual([votes, fenced, votes, maintenance, votes, fenced, votes, fenced])
+  expect([rows['demo room-b b1']?.includes(silent), rows['demo room-a a2']?.includes(silent)]).toEqual([true, false])
+  expect(rows['twin room-b b1']?.at(-1)).toBe(fenced)
+})
+
+test('a viewer gets the same incidents as an operator, the report and the page', async () => {
+  const published = ['--published', '--kubeconfig', join(directory, KUBECONFIG)]
+  const vmsOf = async (...words: readonly string[]) => {
+    const { vms } = JSON.parse((await runCommand(demo, 'a2', ['explain', '-o', 'json', ...words])).lines.join('')).incident as Incident
+    return vms.map(({ name, state, newNode, runningAt }) => ({ name, state, newNode, runningAt }))
+  }
+  for (const name of [[], ['fence-1']])
+    await vi.waitFor(async () => expect(await vmsOf(...name, ...published)).toEqual(await vmsOf(...name)), SOON)
+  expect((await runCommand(demo, 'a2', ['explain', 'fence-1', '--html', ...published])).lines.join()).toContain('<h1>Recovered</h1>')
+  const { link, end } = await linkOf(demo.options.program, directory, 'a1', published)
+  onTestFinished(end)
+  await expectPage(link, ({ word, source }) => expect([word, source]).toEqual(['No', expect.stringContaining('published at')]))
 })
 
 test('explain exits with 1 for a Fence that does not exist', async () => {

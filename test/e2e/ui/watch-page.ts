@@ -27,11 +27,12 @@ export async function linkOf(
   program: readonly string[],
   directory: string,
   node = 'a1',
+  more: readonly string[] = [],
 ): Promise<{ readonly link: string; readonly end: () => void }> {
   const config = join(directory, `${node}.yaml`)
   for (;;) {
     const [file = '', ...before] = program
-    const page = spawn(file, [...before, 'ui', '--port', '0', '--config', config], { stdio: ['pipe', 'pipe', 'ignore'] })
+    const page = spawn(file, [...before, 'ui', '--port', '0', '--config', config, ...more], { stdio: ['pipe', 'pipe', 'ignore'] })
     let printed = ''
     const link = await new Promise<string | undefined>((resolve) => {
       page.on('exit', () => resolve(undefined))
