@@ -131,9 +131,10 @@ function underWay(known: AgentFacts, site: Site, isFenceWaiting: boolean): reado
       }),
   )
   // In freeze mode, the storage proof comes long before the timed one.
+  const sooner = known.storage.volumes.length > 0 ? ' or sooner' : ''
   const restart =
     proofInMs > 0 && !isAllInFreezeMode(known.storage)
-      ? `${plural(starting, 'VM restarts', 'VMs restart')} in about ${durationText(Math.ceil(proofInMs / 1_000))}.`
+      ? `${plural(starting, 'VM restarts', 'VMs restart')} in about ${durationText(Math.ceil(proofInMs / 1_000))}${sooner}.`
       : `${plural(starting, 'VM is', 'VMs are')} restarting.`
   return [...site.rooms.flatMap(fencedIn), ...(starting > 0 ? [restart] : isExecuting ? ['The failover is under way.'] : [])]
 }
