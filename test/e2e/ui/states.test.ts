@@ -363,11 +363,12 @@ test("the dashboard's tables name the VM that is down, and its fence", async () 
 test("the dashboard's timeline has each node's states in order, also for two clusters", async () => {
   const rows = await timelineRows(scraping.query, 'Nodes')
   const [votes, fenced, silent, maintenance] = ['votes (green)', 'fenced (red)', 'SILENT (orange)', 'in maintenance (blue)']
-  // A scrape can miss the seconds without a vote, and the silence before a prompt fence.
+  // A scrape can miss the seconds without a vote, the silence before a prompt fence, and the fence that outlasts a maintenance.
   const lasting = (name: string) =>
     rows[name]
       ?.filter((state) => state !== 'no vote yet (yellow)' && state !== silent)
       .filter((state, index, all) => state !== all[index - 1])
+      .filter((state, index, all) => state !== fenced || all[index - 1] !== maintenance)
   expect(lasting('demo room-a a2')).toEqual([votes, maintenance, votes])
   expect(lasting('demo room-b b1')).toEqual([votes, fenced, votes, fenced, votes, fenced])
   expect(lasting('demo room-b b2')).toEqual([votes, fenced, votes, maintenance, votes, fenced, votes, fenced])
