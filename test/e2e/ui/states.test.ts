@@ -187,7 +187,9 @@ async function expectEverywhere(name: string, { answer, firstLine, verdicts, fai
 
 /** The column Down of the table that `kubectl get fences` prints. */
 function downColumn(): readonly unknown[] {
-  const { columnDefinitions, rows } = tableOf(demo.store.resource('fences')!, { items: demo.store.list('fences') }) as {
+  const { columnDefinitions, rows } = tableOf(demo.store.resource('fences') ?? expect.fail('no CRD'), {
+    items: demo.store.list('fences'),
+  }) as {
     readonly columnDefinitions: readonly { readonly name: string }[]
     readonly rows: readonly { readonly cells: readonly unknown[] }[]
   }

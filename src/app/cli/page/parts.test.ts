@@ -41,12 +41,12 @@ test("a VM's bar is divided into detection, proof, restart and readiness", () =>
 })
 
 test("the timeline marks the fence and the operator's actions", () => {
-  const [incident] = overview.incidents.map((one) => ({
+  const incidents = overview.incidents.map((one) => ({
     ...one,
     fences: one.fences.map((summary) => ({ ...summary, confirmed: { at: at(13), by: 'ada' } })),
     unfenced: { at: at(19), by: 'bob' },
   }))
-  const part = partsOf({ ...overview, incidents: [incident!] }, '').incident
+  const part = partsOf({ ...overview, incidents }, '').incident
   expect(part.match(/(?<=<text class="mark"[^>]*>)[^<]+/g)).toEqual(['fence', 'confirmed', 'un-fence'])
   expect(plain(part)).toMatch(/01:24:07 fence-1: b1, b2 fenced .* 01:24:13 ada confirmed that the nodes are off 01:24:19 un-fenced by bob$/)
 })
