@@ -23,7 +23,7 @@ export interface FreezeJudgement {
   readonly isConfigured: boolean
   /** Why freeze mode is off. */
   readonly reasons: readonly string[]
-  /** Settings that are safe, but slow down recovery or need an operator. */
+  /** Settings that leave freeze mode on, but should be changed. */
   readonly warnings: readonly string[]
 }
 
@@ -99,6 +99,10 @@ function warningsOf(shown: ShownResource | undefined, replicas: readonly Connect
   if (shown?.quorum !== undefined && shown.quorum !== 'off')
     warnings.push(
       `quorum is ${shown.quorum}, but should be off: the agent must turn it off during a failover (docs/integrations/linstor.md)`,
+    )
+  if (shown?.connections.some(({ resyncsWithoutReplication }) => resyncsWithoutReplication) === true)
+    warnings.push(
+      'resync-without-replication is on, so a resync can miss a write of a diskless VM. Run: linstor controller set-property DrbdOptions/PeerDevice/resync-without-replication no',
     )
   for (const connection of replicas) {
     const options = optionsOf(shown, connection)

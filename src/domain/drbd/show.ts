@@ -24,6 +24,8 @@ export interface ShownConnection {
   readonly rrConflict: string | undefined
   readonly paths?: readonly Path[]
   readonly isRdma?: true
+  /** The default of DRBD 9.3. Older versions lack the option. */
+  readonly resyncsWithoutReplication?: true
 }
 
 export interface ShownResource {
@@ -84,7 +86,13 @@ function readConnection(json: JsonReader): ShownConnection {
     rrConflict: optionalText(net, 'rr-conflict'),
     paths: readPaths(json),
     ...(net.is('transport', 'rdma') && { isRdma: true }),
+    ...(json.objects('volumes').some(resyncsWithoutReplication) && { resyncsWithoutReplication: true }),
   }
+}
+
+function resyncsWithoutReplication(volume: JsonReader): boolean {
+  const option = 'resync-without-replication'
+  return volume.has('disk') && volume.object('disk').has(option) && volume.object('disk').boolean(option)
 }
 
 const optionalText = (json: JsonReader, key: string): string | undefined => (json.has(key) ? json.text(key) : undefined)
