@@ -53,7 +53,7 @@ function startModel({ isFreezeMode, tieBreaker }: Recording) {
   const kernels = { nowMs: 0, pingTimeoutMs: 600, passes, isAwake: () => true, resyncMs: () => 500, isRaceLost: () => false }
   const turn = (): void => {
     kernels.nowMs += TURN_MS
-    turnMesh(mesh, { ...kernels, split: ignore, givenUp: ignore, lost: ignore, erased: ignore, frozen: ignore })
+    turnMesh(mesh, { ...kernels, split: ignore, givenUp: ignore, lost: ignore, staleRead: ignore, erased: ignore, frozen: ignore })
   }
   const nodeOf = (name: string) => world.nodeByName.get(name) ?? expect.fail(`no node ${name}`)
   const stateOf = (name: string): string => {

@@ -87,6 +87,21 @@ export const storageMutations: readonly ScenarioMutation[] = [
     scenario: 'skipped-replica-is-repaired',
   },
   {
+    name: 'a write that reached one of two connected replicas is not noticed',
+    edits: [edit('domain/drbd/skipped.ts#rememberGap', 'markedKib > writerReturn.markedKib', 'false')],
+    scenario: 'replicas-return-to-a-frozen-writer',
+  },
+  {
+    name: 'a replica that returns without a resync is not noticed',
+    edits: [edit('domain/drbd/skipped.ts#rememberGap', "gap === 'expected' &&", "gap === 'expected' && markedKib > 0 &&")],
+    scenario: 'replica-returns-in-the-same-generation',
+  },
+  {
+    name: 'a diskless writer connects a replica that DRBD did not resync',
+    edits: [edit('domain/drbd/replicas/views.ts#mayBeRead', 'ends.some(isDisputedBy)', 'false')],
+    scenario: 'replica-returns-in-the-same-generation',
+  },
+  {
     name: 'freeze mode is stated for connections without it',
     edits: [edit('domain/drbd/replicas/own-replicas.ts#shownEntries', 'isFreezing(shown, connection)', 'true')],
     scenario: 'stale-replica-in-own-room',

@@ -303,9 +303,9 @@ const replacing = <T extends { readonly name: string }>(list: readonly T[], entr
     list.map((one) => named(entries, one.name) ?? one),
   )
 
-/** Resyncs and writes change the statistics all the time. */
+/** Resyncs and writes change the statistics all the time. Only whether any block is out of sync counts, and no event reports that. */
 const stateOf = (resource: Resource | undefined): string | undefined =>
-  JSON.stringify(resource, (key, value: unknown) => (key === 'outOfSyncKib' ? undefined : value))
+  JSON.stringify(resource, (key, value: unknown) => (key === 'outOfSyncKib' ? Boolean(value) : value))
 
 const isSameState = (a: Resource, b: Resource | undefined): boolean => a === b || stateOf(a) === stateOf(b)
 

@@ -1,15 +1,22 @@
 /**
- * DRBD can skip a connected replica in every write, and calls it UpToDate after the next reconnect. Both ends remember what they saw until the replica is
- * resynced (docs/protocol/freeze-mode.md, "Skipped replicas"). Pure.
+ * DRBD can call a replica UpToDate although it missed writes. Both ends remember what they saw until the replica is resynced
+ * (docs/protocol/freeze-mode.md, "Skipped replicas"). Pure.
+ *
+ * There are two causes. A handshake race leaves a connected replica Outdated, and the next reconnect hides that. And a diskless writer that
+ * has lost all its replicas resumes without a new data generation, so DRBD resyncs none of those that miss its writes.
  */
 import type { NextStep } from './commands.ts'
-import { type Connection, type DiskState, isConnectedUpToDate, isSkippedPeer, type Resource } from './model.ts'
+import { type Connection, type DiskState, isConnectedUpToDate, isDisklessPeer, isSkippedPeer, type Resource } from './model.ts'
 
 /**
- * Which end of a connection lacks writes that the other has. `hidden`: this end does, but calls itself UpToDate. DRBD may have cleared its bitmap then, so only
- * a full resync helps.
+ * Which end of a connection lacks writes that the other has.
+ *
+ * - `expected`: the peer is away and misses the writes of such a writer. DRBD may still resync it at its return.
+ * - `peer`, `here`: that end does, and DRBD does not resync it.
+ * - `hidden`: this end does, but calls itself UpToDate or knows it only from the peer. DRBD may have cleared its bitmap then, so only a
+ *   full resync helps.
  */
-export const gaps = ['peer', 'here', 'hidden'] as const
+export const gaps = ['expected', 'peer', 'here', 'hidden'] as const
 
 export interface GapMemory {
   readonly gap?: (typeof gaps)[number] | undefined
@@ -20,12 +27,25 @@ export interface GapMemory {
   /** The counters of the previous reading. Not persisted. */
   readonly ownResyncs?: number
   readonly peerResyncs?: number
+  readonly markedKib?: number
+  /** When a diskless writer reconnected, and the blocks that were marked before. Those mean nothing: both ends mark some at its loss. */
+  readonly writerReturn?: { readonly atMs: number; readonly markedKib: number } | undefined
+}
+
+export interface GapReading {
+  /** The peer reports that it skipped this replica. */
+  readonly isReported: boolean
+  /** A diskless Primary has reconnected since the previous reading. */
+  readonly hasWriterReturned: boolean
+  readonly nowMs: number
 }
 
 /** Time for DRBD to start a resync by itself, which copies far less. */
 const REPAIR_AFTER_MS = 2_000
 /** A peer's report may predate a resync by this much. */
 const OLDEST_REPORT_MS = 5_000
+/** After this time, marks for a connected peer have another cause, such as an online verify. */
+const WRITER_RETURN_MS = 60_000
 
 export const lacksWrites = (known: GapMemory | undefined): boolean => known?.gap === 'here' || known?.gap === 'hidden'
 
@@ -36,10 +56,12 @@ export const hasOwnGap = (known: GapMemory): boolean => lacksWrites(known) || kn
 export const skippedBy = (memory: ReadonlyMap<string, GapMemory> | undefined): readonly string[] =>
   [...(memory?.keys() ?? [])].filter((peer) => lacksWrites(memory?.get(peer)))
 
+const isFault = (gap: GapMemory['gap']): boolean => gap !== undefined && gap !== 'expected'
+
 const hasDisk = ({ volumes }: Resource, state: DiskState): boolean => volumes.some(({ diskState }) => diskState === state)
 
-/** @param isReported whether the peer reports that it skipped this replica. */
-export function rememberGap(known: GapMemory, resource: Resource, connection: Connection, isReported: boolean, nowMs: number): GapMemory {
+export function rememberGap(known: GapMemory, resource: Resource, connection: Connection, reading: GapReading): GapMemory {
+  const { isReported, nowMs } = reading
   const ownResyncs = resource.resyncs ?? 0
   const peerResyncs = connection.resyncs ?? 0
   const isTarget = hasDisk(resource, 'Inconsistent') || ownResyncs !== (known.ownResyncs ?? ownResyncs)
@@ -47,23 +69,45 @@ export function rememberGap(known: GapMemory, resource: Resource, connection: Co
     peerResyncs !== (known.peerResyncs ?? peerResyncs) ||
     (connection.connectionState === 'Connected' && connection.volumes.some(({ peerDiskState }) => peerDiskState === 'Inconsistent'))
   const isResyncing = isTarget || isPeerTarget
+  const markedKib = connection.volumes.reduce((sum, { outOfSyncKib = 0 }) => sum + outOfSyncKib, 0)
+  const writerReturn = isResyncing ? undefined : writerReturnAfter(known, connection, markedKib, reading)
   let { gap, hasDiverged } = known
-  if (gap === 'peer' ? isTarget && !isPeerTarget : gap !== undefined && isWrittenWithout(resource, connection)) hasDiverged = true
-  if (gap === 'peer' ? isResyncing : (gap === 'here' && isTarget) || isWrittenWithout(resource, connection)) gap = undefined
+  if (gap === 'peer' ? isTarget && !isPeerTarget : lacksWrites(known) && isWrittenWithout(resource, connection)) hasDiverged = true
+  if (lacksWrites(known) ? (gap === 'here' && isTarget) || isWrittenWithout(resource, connection) : isResyncing) gap = undefined
+  // This precedes the report: if each replica has writes that the other lacks, neither may be overwritten.
+  if (writerReturn !== undefined && markedKib > writerReturn.markedKib && hasDisk(resource, 'UpToDate')) gap ??= 'expected'
+  if (gap === 'expected' && isLeftAlone(resource, connection)) gap = 'peer'
   const isReportCurrent = isReported && nowMs - (known.gapChangedAtMs ?? -Infinity) >= OLDEST_REPORT_MS
   if (!isResyncing) gap ??= observedGap(resource, connection, isReportCurrent)
   if (gap === 'here' && hasDisk(resource, 'UpToDate')) gap = 'hidden'
-  const isChanged = isResyncing || (gap !== undefined && known.gap === undefined)
-  return { gap, hasDiverged, gapChangedAtMs: isChanged ? nowMs : known.gapChangedAtMs, ownResyncs, peerResyncs }
+  const isChanged = isResyncing || (isFault(gap) && !isFault(known.gap))
+  return { gap, hasDiverged, gapChangedAtMs: isChanged ? nowMs : known.gapChangedAtMs, ownResyncs, peerResyncs, markedKib, writerReturn }
+}
+
+function writerReturnAfter(known: GapMemory, connection: Connection, markedKib: number, reading: GapReading): GapMemory['writerReturn'] {
+  const { hasWriterReturned, nowMs } = reading
+  if (isDisklessPeer(connection)) return undefined
+  const last = hasWriterReturned ? { atMs: nowMs, markedKib: known.markedKib ?? markedKib } : known.writerReturn
+  if (last === undefined || (connection.connectionState === 'Connected' && nowMs - last.atMs > WRITER_RETURN_MS)) return undefined
+  return { atMs: last.atMs, markedKib: Math.min(last.markedKib, markedKib) }
 }
 
 /** This replica now has writes that the peer lacks, so it must not be called the older one. */
 const isWrittenWithout = (resource: Resource, { connectionState }: Connection): boolean =>
   resource.role === 'Primary' && connectionState !== 'Connected' && !Object.values(resource.suspended).includes(true)
 
+/** DRBD decides on a resync in the handshake. If it finds the same generation at both ends, it clears the marks instead. */
+const isLeftAlone = (resource: Resource, { connectionState, volumes }: Connection): boolean =>
+  connectionState === 'Connected' &&
+  hasDisk(resource, 'UpToDate') &&
+  volumes.every(
+    ({ replicationState, peerDiskState }) =>
+      replicationState === 'Established' && (peerDiskState === 'UpToDate' || peerDiskState === 'Outdated'),
+  )
+
 function observedGap(resource: Resource, connection: Connection, isReported: boolean): GapMemory['gap'] {
   // The peer's agent may have missed a repair. That must not freeze a running workload, so a Primary ignores the report.
-  if (isReported && resource.role !== 'Primary' && isConnectedUpToDate(connection)) return 'here'
+  if (isReported && resource.role !== 'Primary' && isConnectedUpToDate(connection)) return 'hidden'
   if (!connection.volumes.some(({ outOfSyncKib = 0 }) => outOfSyncKib > 0)) return undefined
   // A replica that cannot reach the Primary is Outdated too, but DRBD resyncs that one.
   const isIdle = resource.connections.every(({ peerRole }) => peerRole === 'Secondary')

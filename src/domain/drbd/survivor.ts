@@ -78,12 +78,29 @@ function awaitLastWrites(view: SurvivorView, lost: readonly Connection[]): NextS
   return source && { kind: 'wait', reason: `${source.peer} is reachable again: connecting first to fetch its last writes` }
 }
 
+/** DRBD's default `connect-int`. */
+const RECONNECT_TIMEOUT_MS = 10_000
+
+/**
+ * A diskless writer that has just regained a replica waits for the others that are back. Its pending writes go only to those that it lost
+ * last, and fail without them. A replica that connects after the thaw needs a full resync (skipped.ts).
+ */
+function awaitReplicas(view: SurvivorView, lost: readonly Connection[]): NextStep | undefined {
+  const { resource, memory, nowMs } = view
+  if (resource.role !== 'Primary' || !isDiskless(resource) || !resource.suspended.fencing) return undefined
+  const returning = lost.find(({ peer }) => view.confirmedSecondary.has(peer))
+  const sources = resource.connections.filter(isConnectedUpToDate)
+  const untilMs = Math.min(...sources.map(({ peer }) => memory.get(peer)?.connectedAtMs ?? nowMs)) + RECONNECT_TIMEOUT_MS
+  if (returning === undefined || nowMs >= untilMs) return undefined
+  return { kind: 'wait', reason: `${returning.peer} is reachable again: connecting its replica before the writer resumes`, untilMs }
+}
+
 function planTakeover(view: SurvivorView, connections: readonly Connection[], lost: readonly string[]): NextStep {
   const { resource } = view
   const outsider = outsiderAway(view)
   if (outsider !== undefined) return outsider
   if (lost.length === 0) return { kind: 'done', outcome: 'no lost peer has a replica of it' }
-  const doubt = doubtAboutData(view) ?? awaitLastWrites(view, connections)
+  const doubt = doubtAboutData(view) ?? awaitLastWrites(view, connections) ?? awaitReplicas(view, connections)
   if (doubt !== undefined) return doubt
   const hasStopped = (peer: string): boolean =>
     isGivenUp(view, peer) || view.statedFreezeMode.has(peer) || view.provedStopped.has(peer) || view.settled.has(peer)

@@ -123,6 +123,12 @@ function mayBeRead(facts: PlanFacts, membership: Membership, resource: Resource,
   const ends = reportOn(facts, membership, resource.name, node)
   if (ends === undefined) return false
   const hasMet = (other: string): boolean => ends.some(({ peer, isConnected }) => isConnected && peer === other)
+  // The other replica reads the same connection, and shows whether DRBD has skipped the resync.
+  const isDisputedBy = ({ peer, isConnected }: StorageEntry): boolean => {
+    const end = reportOn(facts, membership, resource.name, peer)?.find((one) => one.peer === node && !one.isClient && !one.isDetached)
+    return end !== undefined && (end.isPeerSkipped === true || (isConnected && !end.isConnected))
+  }
+  if (ends.some(isDisputedBy)) return false
   const current = facts.currentReplicas(resource.name)
   if (ends.every(({ isClient }) => isClient) || current.has(node) || [...current].some(hasMet)) return true
   // A writer whose disk has failed accepts only its own generation. DRBD finds the newest of the others once they have all met.

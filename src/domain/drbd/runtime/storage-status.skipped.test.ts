@@ -77,6 +77,7 @@ test('it is not promoted for a peer that shuts down', () => {
 })
 
 test('the peer’s report marks a Secondary, but not a running workload', () => {
-  const gaps = (role: Resource['role']) => hidden.connections.map((one) => rememberGap({}, { ...hidden, role }, one, true, 0).gap)
+  const gaps = (role: Resource['role']) =>
+    hidden.connections.map((one) => rememberGap({}, { ...hidden, role }, one, { isReported: true, hasWriterReturned: false, nowMs: 0 }).gap)
   expect([gaps('Secondary'), gaps('Primary')]).toEqual([['hidden'], [undefined]])
 })

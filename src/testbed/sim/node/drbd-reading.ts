@@ -94,10 +94,17 @@ function connectionOf(world: World, mesh: Mesh, side: MeshSide, end: MeshEnd, ea
         peerDiskState,
         isPeerClient,
         resyncSuspended: 'no',
-        outOfSyncKib: end.isSkipped && side.part === 'replica' && seen?.head !== side.head ? 4 : 0,
+        outOfSyncKib: side.part === 'replica' && hasMarkedBlocks(side, end, peer) ? 4 : 0,
       },
     ],
   }
+}
+
+/** A handshake that finds the same generation clears the marks. */
+function hasMarkedBlocks(side: MeshSide, end: MeshEnd, peer: MeshSide | undefined): boolean {
+  if (peer?.part !== 'replica') return false
+  if (end.isSkipped) return end.connection !== 'Connected' || peer.head !== side.head
+  return side.missedAtMs === undefined && peer.missedAtMs !== undefined && !peer.isGapHidden
 }
 
 function replicationOf(side: MeshSide, peer: MeshSide | undefined): PeerVolume['replicationState'] {

@@ -3,10 +3,10 @@ import { recordConfirmations } from '../observer/confirmed.ts'
 import { recordHistory, TURN_MS } from '../observer/history.ts'
 import { checkStalls } from '../observer/stalls.ts'
 import { violateFor } from '../observer/violations.ts'
-import { checkWriters, isFencedInTruth } from '../observer/writers.ts'
+import { checkStaleRead, checkWriters, isFencedInTruth } from '../observer/writers.ts'
 import { liveCopy } from '../world/copies.ts'
 import { isAwake, storagePasses } from '../world/links.ts'
-import { writeToMesh, type Mesh } from '../world/mesh.ts'
+import { writeToMesh, type Mesh, type MeshSide } from '../world/mesh.ts'
 import { disksOf } from '../world/volumes.ts'
 import type { World } from '../world/world.ts'
 import { turnMeshes } from './linstor.ts'
@@ -37,6 +37,7 @@ export function startKernels(world: World): void {
       if (copy?.state === 'paused') copy.hasErased = true
       else if (copy) events.lost(volume, side)
     },
+    staleRead: (volume: Mesh, replica: MeshSide) => checkStaleRead(world, volume, replica),
     frozen: (volume: Mesh, side: { readonly node: number }) => {
       world.count('frozen primaries')
       if (world.log) world.note(`${volume.name} on ${world.nodes[side.node]?.name} is frozen by DRBD`)

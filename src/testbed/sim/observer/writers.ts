@@ -1,11 +1,12 @@
 /** P1 and P4: only one copy of a VM can write, and it starts with every acknowledged write. */
+import { formatOf } from '../../../consensus/protocol/formats.ts'
 import { memberOf } from '../../../consensus/protocol/membership.ts'
 import { hasPermit } from '../../../consensus/protocol/running.ts'
 import type { Effect } from '../../../consensus/protocol/state.ts'
 import { knowsOfGap } from '../world/agent-storage.ts'
 import { readClock } from '../world/clock.ts'
 import { canWrite } from '../world/copies.ts'
-import type { Mesh } from '../world/mesh.ts'
+import type { Mesh, MeshSide } from '../world/mesh.ts'
 import { disksOf, readOn } from '../world/volumes.ts'
 import type { Copy, SimNode, World } from '../world/world.ts'
 import { contains } from '../world/writes.ts'
@@ -81,6 +82,22 @@ function checkContent(world: World, volume: Mesh, index: number, isOrdered: bool
       'P4 no stale start',
       `${volume.name} starts on ${name} from a replica without a write that was acknowledged (${state}, write ${head?.depth ?? 0} of ${missed?.depth})`,
     )
+}
+
+/** The time in which healthy agents find and repair a write that reached only one of two connected replicas (docs/limits.md). */
+const MAX_STALE_READS_MS = 10_000
+
+/** A replica that missed writes while it was away must never be read. */
+export function checkStaleRead(world: World, volume: Mesh, replica: MeshSide): void {
+  const { nodes, timeline, observer, genesis } = world
+  const { missedAtMs = Infinity, isGapHidden } = replica
+  const wellSinceMs = ({ node }: MeshSide): number => Math.max(nodes[node]?.wellSinceMs ?? Infinity, nodes[node]?.stuckReadsUntilMs ?? 0)
+  const isSeen = volume.sides.every((side) => side === replica || wellSinceMs(side) <= missedAtMs)
+  const isOverdue = isGapHidden || timeline.nowMs - Math.max(missedAtMs, wellSinceMs(replica)) > MAX_STALE_READS_MS
+  // Format 2 cannot report a skipped replica.
+  if (!isSeen || !isOverdue || formatOf(observer.latest ?? genesis) <= 2) return allow(world, 'hiddenGap')
+  const text = `${volume.name} is read from ${nodes[replica.node]?.name}, which missed writes that were acknowledged`
+  violateFor(world, volume.vm, 'P4 no stale start', text)
 }
 
 /** Workloads may be resumed only with a permit. */

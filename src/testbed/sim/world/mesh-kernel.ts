@@ -17,6 +17,8 @@ export interface MeshEvents {
   readonly lost: (mesh: Mesh, side: MeshSide) => void
   /** A write that hung on this side was acknowledged there, and then overwritten. */
   readonly erased: (mesh: Mesh, side: MeshSide) => void
+  /** A diskless writer reads from a replica that missed some of its writes. */
+  readonly staleRead: (mesh: Mesh, replica: MeshSide) => void
   readonly frozen: (mesh: Mesh, side: MeshSide) => void
 }
 
@@ -27,6 +29,7 @@ export function turnMesh(mesh: Mesh, events: MeshEvents): void {
   for (const [i, a] of up.entries()) for (const b of up.slice(i + 1)) meet(mesh, a, b, events)
   for (const side of up) if (side.disk !== 'Diskless') reviewDisk(mesh, side, events)
   for (const side of up) {
+    if (side.missedAtMs !== undefined && isReadByWriter(mesh, side)) events.staleRead(mesh, side)
     if (side.isAsking && !side.ends.some(isSilent)) {
       side.isAsking = false
       mesh.changes += 1
@@ -71,6 +74,8 @@ export function loseEnd(mesh: Mesh, side: MeshSide, end: MeshEnd, events: Pick<M
   end.losses += 1
   end.silentSinceMs = Infinity
   mesh.changes += 1
+  // Only a writer that still has data starts a new generation.
+  if (side.leftOut !== undefined && feedOf(mesh, side) !== undefined) side.leftOut = undefined
   if (!side.isPrimary || !end.isLocked || end.isPeerOutdated || side.isFrozen) return
   side.isFrozen = true
   // DRBD checks its own disk only at this moment.
@@ -86,6 +91,7 @@ function meet(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): void {
   const isOfDisks = a.disk !== 'Diskless' && b.disk !== 'Diskless'
   if (isOfDisks ? !joinDisks(mesh, a, b, events) : !fits(mesh, a, b) || !fits(mesh, b, a)) return
   mesh.changes += 1
+  for (const side of [a, b]) keepGeneration(mesh, side)
   for (const end of [atA, atB]) {
     end.connection = 'Connected'
     end.silentSinceMs = Infinity
@@ -109,6 +115,12 @@ function meet(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): void {
     // A diskless writer accepts only a replica of its own generation, which is therefore the newest.
     if ((other.disk === 'Outdated' || other.disk === 'Consistent') && side.isPrimary) other.disk = 'UpToDate'
   }
+}
+
+/** Seen on DRBD 9.3.3: a diskless writer that regains its first replica resumes without a new data generation. */
+function keepGeneration(mesh: Mesh, side: MeshSide): void {
+  if (!mesh.isFreezeMode || !side.isPrimary || side.part === 'replica' || feedOf(mesh, side) !== undefined) return
+  side.leftOut = mesh.sides.filter(({ part, claim }) => part === 'replica' && claim === side.claim).map(({ node }) => node)
 }
 
 const isDetached = ({ part, disk }: MeshSide): boolean => part === 'replica' && disk === 'Diskless'
@@ -179,7 +191,10 @@ function targetOf(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): Mes
 function isOutOfReach(mesh: Mesh, side: MeshSide): boolean {
   if (side.isPrimary || side.isAsking) return false
   const near = linkedPeers(mesh, side)
-  const isMissed = (far: MeshSide): boolean => far !== side && far.isPrimary && !near.includes(far) && feedOf(mesh, far) !== undefined
+  // DRBD overlooks a replica that was connected to its peer before the writer returned.
+  const isOverlooked = (far: MeshSide): boolean => far.leftOut?.includes(side.node) === true && !side.isGapHidden
+  const isMissed = (far: MeshSide): boolean =>
+    far !== side && far.isPrimary && !near.includes(far) && feedOf(mesh, far) !== undefined && !isOverlooked(far)
   return near.some((peer) => linkedPeers(mesh, peer).some(isMissed))
 }
 
@@ -207,6 +222,7 @@ function changeDisk(mesh: Mesh, side: MeshSide, events: MeshEvents): void {
     side.resyncs += 1
     side.head = source.head
     side.claim = source.claim
+    side.missedAtMs = source.missedAtMs
     // A hidden gap is copied along.
     side.isGapHidden = source.isGapHidden || !contains(source.head, source.claim)
     side.disk = 'UpToDate'

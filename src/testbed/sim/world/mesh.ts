@@ -44,6 +44,12 @@ export interface MeshSide {
   claim: Write | undefined
   /** It lacks writes and has reconnected since, so the gap is invisible. */
   isGapHidden: boolean
+  /** When it first missed a write of its own generation. A resync ends that. */
+  missedAtMs?: number | undefined
+  /** On a diskless writer that resumed after it had lost all replicas: those of its generation that it does not write to yet. */
+  leftOut?: readonly number[] | undefined
+  /** The replicas that its last write went to. A write that hangs is sent again only to these. */
+  mirrors?: readonly number[] | undefined
   isPrimary: boolean
   isFrozen: boolean
   /** LINSTOR has suspended it for a snapshot. */
@@ -253,6 +259,8 @@ export function openMesh(mesh: Mesh, node: number): void {
   if (!side) return
   mesh.changes += 1
   side.isPrimary = true
+  side.leftOut = undefined
+  side.mirrors = undefined
   if (side.disk === 'Consistent') side.disk = 'UpToDate'
   if (side.disk === 'Diskless') side.claim = feedOf(mesh, side)?.claim
 }
@@ -285,7 +293,7 @@ export function writeToMesh(mesh: Mesh, node: number, { passes, isLostFor, nowMs
   const side = meshSideOn(mesh, node)
   if (!side?.isPrimary || side.isFrozen || side.isSuspended || !hasQuorum(mesh, side)) return false
   const skipped: MeshSide[] = []
-  const mirrors: MeshSide[] = []
+  let mirrors: MeshSide[] = []
   for (const end of side.ends) {
     if (end.connection !== 'Connected') continue
     const peer = passes(node, end.peer) ? linkedPeer(mesh, side, end) : undefined
@@ -294,6 +302,14 @@ export function writeToMesh(mesh: Mesh, node: number, { passes, isLostFor, nowMs
       return false
     }
     if (peer.disk === 'UpToDate') (end.isSkipped ? skipped : mirrors).push(peer)
+  }
+  if (side.leftOut !== undefined && mirrors.length > 0) {
+    const pendingAt = mirrors.filter(({ node: one }) => side.mirrors?.includes(one))
+    if (side.isHanging && pendingAt.length > 0) mirrors = pendingAt
+    const missed = mesh.sides.filter((one) => side.leftOut?.includes(one.node) && !mirrors.includes(one) && one.claim === side.claim)
+    for (const one of missed) one.missedAtMs ??= nowMs
+    skipped.push(...missed)
+    side.leftOut = side.leftOut.filter((one) => endTo(side, one)?.connection !== 'Connected')
   }
   const base = side.disk === 'UpToDate' ? side : mirrors[0]
   if (!base) return false
@@ -311,6 +327,7 @@ export function writeToMesh(mesh: Mesh, node: number, { passes, isLostFor, nowMs
   // Skipped replicas adopt the new generation without its data.
   for (const target of skipped) target.claim = claim
   side.claim = claim
+  if (base !== side) side.mirrors = mirrors.map((one) => one.node)
   // The diskless target of a migration learns the generation from its replicas.
   if (mesh.isMigrating)
     for (const other of mesh.sides)

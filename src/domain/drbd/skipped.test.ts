@@ -1,0 +1,120 @@
+import { describe, expect, test } from 'vitest'
+import { keptAfter, rebooted } from '../../../test/support/drbd-node.ts'
+import { quietView, readingOf, recordedStatus, remembered } from '../../../test/support/survivor-views.ts'
+import { alarmsOf } from './alarms.ts'
+import { type ReplicaMemory, remember } from './memory.ts'
+import type { Connection, PeerVolume, Resource } from './model.ts'
+import { planSurvivor } from './survivor.ts'
+
+/** b2 is the diskless writer. a1 has marked a block for b1. */
+const complete = recordedStatus('missed-by-diskless-writer.a1')
+const lacking = recordedStatus('missed-by-diskless-writer.b1')
+
+const withB1 = (connection: Partial<Connection>, volume: Partial<PeerVolume>, resource = complete): Resource => ({
+  ...resource,
+  connections: resource.connections.map((one) =>
+    one.peer === 'b1' ? { ...one, ...connection, volumes: one.volumes.map((each) => ({ ...each, ...volume })) } : one,
+  ),
+})
+const withoutWriter = (resource: Resource): Resource => ({
+  ...resource,
+  connections: resource.connections.filter(({ peer }) => peer !== 'b2'),
+})
+const away = withB1({ connectionState: 'StandAlone' }, { replicationState: 'Off', peerDiskState: 'DUnknown' })
+
+const inSync = withB1({}, { outOfSyncKib: 0 })
+const marked = (outOfSyncKib: number) => withB1({}, { outOfSyncKib }, away)
+const writerLost = (resource: Resource): Resource => ({
+  ...resource,
+  connections: resource.connections.map((one) =>
+    one.peer === 'b2' ? { ...one, connectionState: 'Connecting', peerRole: 'Unknown' } : one,
+  ),
+})
+/** The writer loses this node, and returns. */
+const writerReturns = (resource: Resource) => [inSync, writerLost(resource), resource]
+
+/** One reading each second. */
+function gapAfter(readings: readonly Resource[], isSkipped = false, memory: ReplicaMemory = new Map()) {
+  const statementOf = () => ({ isConnected: true, isUpToDate: true, isSkipped, receivedAtMs: Infinity })
+  for (const [second, resource] of readings.entries()) memory = remember(memory, readingOf(resource, 1_000 * second, { statementOf }))
+  return (memory.get('b1') ?? memory.get('a1'))?.gap
+}
+
+describe('a write of a returning diskless node that reached one of two connected replicas', () => {
+  test('is reported by the replica that has it', () => {
+    expect([gapAfter([...writerReturns(inSync), complete]), gapAfter([inSync, writerLost(inSync), complete])]).toEqual(['peer', 'peer'])
+  })
+
+  test('marks the other replica until a full resync, even if that is Outdated', () => {
+    const outdated: Resource = { ...lacking, volumes: lacking.volumes.map((one) => ({ ...one, diskState: 'Outdated' })) }
+    expect([gapAfter([lacking]), gapAfter([outdated, { ...lacking, resyncs: 1 }], true)]).toEqual([undefined, 'hidden'])
+  })
+
+  test('is not assumed after an online verify', () => {
+    const minuteLater = [...writerReturns(inSync), ...Array.from({ length: 61 }, () => inSync), complete]
+    expect([gapAfter([inSync, complete]), gapAfter(minuteLater)]).toEqual([undefined, undefined])
+  })
+
+  test('is not assumed from the blocks that both replicas mark in a network outage', () => {
+    expect(gapAfter([...writerReturns(marked(276)), marked(276), inSync])).toBeUndefined()
+  })
+})
+
+describe('a replica that is away while a diskless node returns and writes', () => {
+  const missed = [...writerReturns(marked(276)), marked(280)]
+
+  test('raises no alarm yet', () => {
+    expect([gapAfter(missed), alarmsOf(away, new Set(), keptAfter(...missed).memory.get(away.name))]).toEqual(['expected', []])
+  })
+
+  test.each([
+    ['returns as UpToDate', [inSync], 'peer'],
+    ['returns as Outdated', [withB1({}, { peerDiskState: 'Outdated', outOfSyncKib: 0 })], 'peer'],
+    ['returns after a promotion without a write', [{ ...withoutWriter(away), role: 'Primary' as const }, withoutWriter(inSync)], 'peer'],
+    ['is exchanging bitmaps', [withB1({}, { replicationState: 'WFBitMapS', peerDiskState: 'Outdated' })], 'expected'],
+    ['returns without its disk', [withB1({}, { peerDiskState: 'Diskless' })], 'expected'],
+    ['is being resynced', [withB1({}, { replicationState: 'SyncSource', peerDiskState: 'Inconsistent' })], undefined],
+    ['was resynced between two readings', [withB1({ resyncs: 1 }, { outOfSyncKib: 0 })], undefined],
+  ])('is judged when it %s', (_, back, gap) => {
+    expect(gapAfter([...missed, ...back])).toBe(gap)
+  })
+
+  test('is remembered across a reboot', () => {
+    expect(gapAfter([inSync], false, rebooted(keptAfter(...missed)).memory.get(away.name))).toBe('peer')
+  })
+
+  test('is left to DRBD if the writer never lost this node', () => {
+    expect(gapAfter([inSync, marked(4), marked(280), inSync])).toBeUndefined()
+  })
+})
+
+describe('a frozen diskless writer that has regained one replica', () => {
+  const b1 = new Set(['b1'])
+  const [toB1] = away.connections.filter(({ peer }) => peer === 'b1')
+  const writer: Resource = {
+    ...lacking,
+    role: 'Primary',
+    suspended: { ...lacking.suspended, fencing: true },
+    volumes: lacking.volumes.map((one) => ({ ...one, diskState: 'Diskless', isClient: true })),
+    connections: [...withoutWriter(lacking).connections, toB1 as Connection],
+  }
+  const plan = (nowMs: number, confirmedSecondary: ReadonlySet<string>) =>
+    planSurvivor({
+      ...quietView(writer, undefined),
+      fenced: b1,
+      provedStopped: b1,
+      goodReplicas: new Set(['a1']),
+      memory: remembered(['a1', 'b1'], { connectedAtMs: 0 }),
+      confirmedSecondary,
+      nowMs,
+    })
+  const resumes = { command: { kind: 'resume-io' } }
+
+  test('waits up to ten seconds for a fenced replica that is back', () => {
+    expect([plan(9_999, b1), plan(10_000, b1)]).toMatchObject([{ kind: 'wait', untilMs: 10_000 }, resumes])
+  })
+
+  test('does not wait for one that is still off', () => {
+    expect(plan(0, new Set())).toMatchObject(resumes)
+  })
+})

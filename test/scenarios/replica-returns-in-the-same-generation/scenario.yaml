@@ -1,0 +1,14 @@
+rooms: [2, 2]
+volumes:
+  - { home: b2, replicas: [a1, b1] }
+freezeMode: yes, because that is the recommended setting
+steps:
+  - { atMs: 10000, fault: { kind: power-off, target: a1 } }
+  - { atMs: 10000, fault: { kind: cut, from: b1, to: b2, isOneWay: false } }
+  - { atMs: 20000, fault: { kind: heal } }
+  - { atMs: 70000, fault: { kind: power-on, target: a1 } }
+expect:
+  - { atMs: 240000, fenced: [], run: [a, b], sameCopies: true }
+untilMs: 240000
+repair: false
+demo: no, because it has volumes of its own

@@ -1,0 +1,14 @@
+rooms: [2, 2]
+volumes:
+  - { home: b2, replicas: [a1, b1] }
+freezeMode: yes, because that is the recommended setting
+steps:
+  - { atMs: 10000, fault: { kind: power-off, target: b1 } }
+  - { atMs: 50000, fault: { kind: power-off, target: a } }
+  - { atMs: 90000, fault: { kind: power-on, target: a } }
+  - { atMs: 90000, fault: { kind: power-on, target: b1 } }
+expect:
+  - { atMs: 260000, fenced: [a], run: [b], sameCopies: true }
+untilMs: 260000
+repair: false
+demo: no, because it has volumes of its own
