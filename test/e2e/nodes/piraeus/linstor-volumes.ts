@@ -18,6 +18,8 @@ const PIRAEUS_DEFAULTS = {
   'DrbdOptions/Resource/on-no-quorum': 'suspend-io',
   'DrbdOptions/AutoEvictAllowEviction': 'false',
 }
+/** Recommended for DRBD 9.3. It takes effect when a connection comes up. */
+const SAFE_RESYNC = { 'DrbdOptions/PeerDevice/resync-without-replication': 'no' }
 /** A busy connection keeps its former interval, so this is set before the volumes connect. */
 export const FAST_PING = { 'DrbdOptions/Net/ping-int': '1' }
 /** As in docs/integrations/linstor.md. */
@@ -61,8 +63,10 @@ export async function isKnownInUse(resource: string): Promise<boolean> {
 }
 
 export async function isInSync(machine: Machine): Promise<boolean> {
-  const status = await inSatellite(machine, 'drbdsetup status')
-  return VMS.every((vm) => status.includes(`pvc-${vm}`)) && !/connection:|replication:|disk:(?!UpToDate|Diskless)/.test(status)
+  const status = await inSatellite(machine, 'drbdsetup status --statistics')
+  return (
+    VMS.every((vm) => status.includes(`pvc-${vm}`)) && !/connection:|replication:|out-of-sync:[1-9]|disk:(?!UpToDate|Diskless)/.test(status)
+  )
 }
 
 export const createPool = (node: string, name: string): Promise<unknown> =>
@@ -71,7 +75,7 @@ export const createPool = (node: string, name: string): Promise<unknown> =>
 /** @param isZoned whether the group has `replicasOnDifferent`. Without it, LINSTOR adds a tie-breaker if there is a third node. */
 export async function createVolumes(lab: Lab, images: readonly SharedDisk[], isZoned: boolean): Promise<void> {
   await lab.until('LINSTOR answers', async () => Array.isArray(await linstor('nodes')))
-  await setProperties({ ...PIRAEUS_DEFAULTS, ...(isZoned && FAST_PING) })
+  await setProperties({ ...PIRAEUS_DEFAULTS, ...SAFE_RESYNC, ...(isZoned && FAST_PING) })
   for (const { name, room, address } of lab.machines) {
     cpSync(CSI_PROGRAMS, join(lab.cluster.keeper.directory, name, 'shared/csi'), { recursive: true, dereference: true })
     const net = { name: 'default', address, satellite_port: 3366, satellite_encryption_type: 'PLAIN' }

@@ -39,6 +39,25 @@ const replicasReboot: NodeScenario = {
   },
 }
 
+/** b2 loses both replicas, and only b1 returns. DRBD starts no new data generation, so it would not resync a1. */
+const sameGeneration: NodeScenario = {
+  name: 'site-same-generation',
+  run: async (lab) => {
+    const b2 = await prepareDiskless(lab)
+    const [a1, b1] = [lab.machine('a1'), lab.machine('b1')]
+    const towardsWriter = (command: string) => inSatellite(b1, `drbdadm ${command} ${VMS.map((vm) => `pvc-${vm}:b2`).join(' ')}`)
+    const stall = await stalledBy(lab, async () => {
+      // In the other order, DRBD would outdate b1 through a1.
+      await a1.powerOff()
+      await towardsWriter('disconnect --force')
+      await lab.until('b2 has no data', async () => (await inSatellite(b2, 'drbdsetup status')).match(/no-data/g)?.length === VMS.length)
+      await towardsWriter('connect')
+    })
+    await sleep(ALONE_MS)
+    return `${stall}; ${await unfenceAll(lab, [a1])}`
+  },
+}
+
 /** Only DRBD is cut. The test types the commands that `status` and the runbook give. */
 const storageCut: NodeScenario = {
   name: 'site-storage-cut',
@@ -134,4 +153,4 @@ const replicasRebuilt: NodeScenario = {
   },
 }
 
-export const SITE_SCENARIOS = [replicasReboot, storageCut, snapshotAtCut, hostDies, volumeChanges, replicasRebuilt]
+export const SITE_SCENARIOS = [replicasReboot, sameGeneration, storageCut, snapshotAtCut, hostDies, volumeChanges, replicasRebuilt]
