@@ -74,6 +74,7 @@ describe('a replica that is away while a diskless node returns and writes', () =
     ['is exchanging bitmaps', [withB1({}, { replicationState: 'WFBitMapS', peerDiskState: 'Outdated' })], 'expected'],
     ['returns without its disk', [withB1({}, { peerDiskState: 'Diskless' })], 'expected'],
     ['is being resynced', [withB1({}, { replicationState: 'SyncSource', peerDiskState: 'Inconsistent' })], undefined],
+    ['misses a write after its resync', [withB1({ resyncs: 1 }, { outOfSyncKib: 0 }), withB1({ resyncs: 1 }, {})], 'peer'],
     ['was resynced between two readings', [withB1({ resyncs: 1 }, { outOfSyncKib: 0 })], undefined],
   ])('is judged when it %s', (_, back, gap) => {
     expect(gapAfter([...missed, ...back])).toBe(gap)

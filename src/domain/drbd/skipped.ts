@@ -70,12 +70,14 @@ export function rememberGap(known: GapMemory, resource: Resource, connection: Co
     (connection.connectionState === 'Connected' && connection.volumes.some(({ peerDiskState }) => peerDiskState === 'Inconsistent'))
   const isResyncing = isTarget || isPeerTarget
   const markedKib = connection.volumes.reduce((sum, { outOfSyncKib = 0 }) => sum + outOfSyncKib, 0)
-  const writerReturn = isResyncing ? undefined : writerReturnAfter(known, connection, markedKib, reading)
+  // If the resync ends before the writer connects to the peer, DRBD leaves out the writes in between as well.
+  const afterResync = !isTarget && (known.writerReturn ?? known.gap) !== undefined ? { atMs: nowMs, markedKib: 0 } : undefined
+  const writerReturn = isResyncing ? afterResync : writerReturnAfter(known, connection, markedKib, reading)
   let { gap, hasDiverged } = known
   if (gap === 'peer' ? isTarget && !isPeerTarget : lacksWrites(known) && isWrittenWithout(resource, connection)) hasDiverged = true
   if (lacksWrites(known) ? (gap === 'here' && isTarget) || isWrittenWithout(resource, connection) : isResyncing) gap = undefined
   // This precedes the report: if each replica has writes that the other lacks, neither may be overwritten.
-  if (writerReturn !== undefined && markedKib > writerReturn.markedKib && hasDisk(resource, 'UpToDate')) gap ??= 'expected'
+  if (!isResyncing && writerReturn !== undefined && markedKib > writerReturn.markedKib && hasDisk(resource, 'UpToDate')) gap ??= 'expected'
   if (gap === 'expected' && isLeftAlone(resource, connection)) gap = 'peer'
   const isReportCurrent = isReported && nowMs - (known.gapChangedAtMs ?? -Infinity) >= OLDEST_REPORT_MS
   if (!isResyncing) gap ??= observedGap(resource, connection, isReportCurrent)
