@@ -108,7 +108,7 @@ export function remember(memory: ReplicaMemory, reading: Reading): ReplicaMemory
   const { resource, hasGivenUp } = reading
   const next = new Map<string, PeerMemory>()
   const hasWriterReturned = resource.connections.some(
-    (one) => one.peerRole === 'Primary' && isDisklessPeer(one) && memory.get(one.peer)?.lostAtMs !== undefined,
+    (one) => one.peerRole === 'Primary' && isDisklessPeer(one) && (memory.get(one.peer) ?? NOTHING_KNOWN).lostAtMs !== undefined,
   )
   for (const connection of resource.connections) {
     const { peer, connectionState } = connection

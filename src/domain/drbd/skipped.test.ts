@@ -34,7 +34,7 @@ const writerLost = (resource: Resource): Resource => ({
 const writerReturns = (resource: Resource) => [inSync, writerLost(resource), resource]
 
 /** One reading each second. */
-function gapAfter(readings: readonly Resource[], isSkipped = false, memory: ReplicaMemory = new Map()) {
+function gapAfter(readings: readonly Resource[], isSkipped = false, memory: ReplicaMemory = remembered(['b2'], { lostAtMs: undefined })) {
   const statementOf = () => ({ isConnected: true, isUpToDate: true, isSkipped, receivedAtMs: Infinity })
   for (const [second, resource] of readings.entries()) memory = remember(memory, readingOf(resource, 1_000 * second, { statementOf }))
   return (memory.get('b1') ?? memory.get('a1'))?.gap
@@ -48,6 +48,10 @@ describe('a write of a returning diskless node that reached one of two connected
   test('marks the other replica until a full resync, even if that is Outdated', () => {
     const outdated: Resource = { ...lacking, volumes: lacking.volumes.map((one) => ({ ...one, diskState: 'Outdated' })) }
     expect([gapAfter([lacking]), gapAfter([outdated, { ...lacking, resyncs: 1 }], true)]).toEqual([undefined, 'hidden'])
+  })
+
+  test('is also reported by an agent that has lost its state', () => {
+    expect(gapAfter([inSync, complete], false, new Map())).toBe('peer')
   })
 
   test('is not assumed after an online verify', () => {

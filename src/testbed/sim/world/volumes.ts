@@ -106,6 +106,7 @@ export function outOfStep(volume: Mesh, mayLackDisks = false): string | undefine
     if (!side.isUp) return 'DRBD is not up everywhere'
     if (side.part === 'replica' && side.disk !== 'UpToDate' && !(mayLackDisks && side.disk === 'Diskless'))
       return `node ${side.node} is ${side.disk}`
+    if (side.missedAtMs !== undefined && side.disk === 'UpToDate') return `node ${side.node} has missed writes`
     const end = side.ends.find((one) => one.isSkipped || linkedPeer(volume, side, one) === undefined)
     if (end) return `node ${side.node} is ${end.isSkipped ? 'skipping' : end.connection} to node ${end.peer}`
   }
