@@ -154,18 +154,32 @@ const unprotected = (): table.PanelBuilder =>
 
 const memberStates = `max by (cluster, room, member) (${members})`
 
-/** A silent node keeps its vote until it is fenced, and must not be green meanwhile. */
-const nodeStates = `(0 * (${memberStates} < 2) + 4 and on (cluster, room) ${rooms} == 6) or ${memberStates}`
+const seenStates = agreed('cluster, room, member', metric('node_state'))
+
+/** A paused or silent node keeps its vote until it is fenced, and must not be green meanwhile. Neither must one that no agent judges. */
+const nodeStates = `${memberStates} >= 2 or ${seenStates} >= 5 or (${memberStates} and ${seenStates}) or 0 * ${memberStates} + 4`
 
 const nodes = (): timeline.PanelBuilder =>
   new timeline.PanelBuilder()
     .title('Nodes')
-    .description('The state of each node in the membership, and whether its room is silent. A gap means that no coordinator was scraped.')
+    .description(
+      'The state of each node in the membership, and whether it is paused or silent. A gap means that no coordinator was scraped.',
+    )
     .datasource(datasource)
     .targets(withIds([query(nodeStates, '{{cluster}} {{room}} {{member}}').range()]))
     .mergeValues(true)
     .colorScheme(new dashboard.FieldColorBuilder().mode(dashboard.FieldColorModeId.Fixed).fixedColor('gray'))
-    .mappings(states(['votes', 'green'], ['no vote yet', 'yellow'], ['in maintenance', 'blue'], ['fenced', 'red'], ['SILENT', 'orange']))
+    .mappings(
+      states(
+        ['votes', 'green'],
+        ['no vote yet', 'yellow'],
+        ['in maintenance', 'blue'],
+        ['fenced', 'red'],
+        ['unknown', 'gray'],
+        ['PAUSED', 'red'],
+        ['SILENT', 'orange'],
+      ),
+    )
 
 export function fencesDashboard(): dashboard.Dashboard {
   const panels = [

@@ -253,14 +253,13 @@ const lossMetrics = ({ gauge }: Maker) => ({
     'State of each room as this agent sees it: 0 running, 1 resyncing, 2 degraded, 3 in maintenance, 4 fenced, 5 paused, 6 silent.',
     ['room'],
   ),
-  vms: gauge('vms', 'VMs by their state now: running, starting, frozen, paused, down, unknown or off. Absent until they are read.', [
-    'state',
-  ]),
-  vmStall: gauge('vm_stall_seconds', 'How long a VM was last frozen or paused, or has been so far. The last 50 stalls.', ['vm']),
+  nodeState: gauge('node_state', '`roomfence_room_state` for each node.', ['member', 'room']),
+  vms: gauge('vms', 'VMs by state: running, starting, frozen, paused, down, unknown or off. Absent until read.', ['state']),
+  vmStall: gauge('vm_stall_seconds', 'How long a VM is, or was last, frozen or paused. The last 50 stalls.', ['vm']),
   vmsDown: gauge('vms_down', 'VMs that ran before a fence, do not run now, and need an operator. Absent if this agent cannot tell.'),
   vmDownSince: gauge(
     'vm_down_since_timestamp_seconds',
-    'Last sign of life of a VM that has not returned. `state` is starting or down. At most 50 VMs, those that are down first.',
+    'Last sign of life of a VM that has not returned. `state` is starting or down. At most 50, down ones first.',
     ['vm', 'state', 'reason', 'fence'],
   ),
   vmProtection: gauge('vm_protection', 'VMs by what the loss of their room would do: protected, unprotected, unknown or off.', [
@@ -279,6 +278,6 @@ const lossMetrics = ({ gauge }: Maker) => ({
   ]),
   fenceEnd: gauge('fence_end_timestamp_seconds', 'When the last node of a fence was un-fenced, and by whom.', ['fence', 'operator']),
   fenceVms: gauge('fence_vms', 'VMs of a fence, by state: running, starting, down or off.', ['fence', 'state']),
-  fenceDowntime: gauge('fence_longest_downtime_seconds', 'Longest downtime among the VMs of a fence.', ['fence']),
+  fenceDowntime: gauge('fence_longest_downtime_seconds', 'Longest VM downtime of a fence.', ['fence']),
   memberState: gauge('member_state', 'State of each node: 0 votes, 1 has no vote yet, 2 in maintenance, 3 fenced.', ['member', 'room']),
 })

@@ -365,13 +365,15 @@ test("the dashboard's tables name the VM that is down, and its fence", async () 
 test("the dashboard's timeline has each node's states in order, also for two clusters", async () => {
   const rows = await timelineRows(scraping.query, 'Nodes')
   const [votes, fenced, silent, maintenance] = ['votes (green)', 'fenced (red)', 'SILENT (orange)', 'in maintenance (blue)']
+  const paused = 'PAUSED (red)'
   // A scrape can miss the seconds without a vote, the silence before a prompt fence, and the fence that outlasts a maintenance.
   const lasting = (name: string) =>
     rows[name]
-      ?.filter((state) => state !== 'no vote yet (yellow)' && state !== silent)
+      ?.filter((state) => ![silent, paused, 'no vote yet (yellow)'].includes(state))
       .filter((state, index, all) => state !== all[index - 1])
       .filter((state, index, all) => state !== fenced || all[index - 1] !== maintenance)
   expect(lasting('demo room-a a2')).toEqual([votes, maintenance, votes])
+  expect(rows['demo room-a a2']).toContain(paused)
   expect(lasting('demo room-b b1')).toEqual([votes, fenced, votes, fenced, votes, fenced])
   expect(lasting('demo room-b b2')).toEqual([votes, fenced, votes, maintenance, votes, fenced, votes, fenced])
   expect([rows['demo room-b b1']?.includes(silent), rows['demo room-a a2']?.includes(silent)]).toEqual([true, false])

@@ -20,6 +20,7 @@ import { healthy } from '../../support/known.ts'
 import { at, inventoryOf, lostFence } from '../../support/lost-vms.ts'
 import { first } from '../../support/protocol-states.ts'
 import { until } from '../../support/timing.ts'
+import { watched, type WatchedOptions } from '../../support/watched.ts'
 
 const PROMTOOL = process.env['PROMTOOL'] || 'promtool'
 const PROMETHEUS = process.env['PROMETHEUS'] || (PROMTOOL.includes('/') ? join(dirname(PROMTOOL), 'prometheus') : 'prometheus')
@@ -32,6 +33,12 @@ const story = [
   { epoch: 3, nodes: ['b1', 'b2'], rooms: ['b'], from: 307, to: 790, by: 'ada', vms: { db: 14, web: 21 } },
   { epoch: 7, nodes: ['a2'], rooms: [], from: 1_111, to: 1_405, by: 'bob', vms: { db: 4 }, isPlanned: true },
   { epoch: 9, nodes: ['a1', 'a2'], rooms: ['a'], from: 1_801, to: Infinity, by: '', vms: { db: 16, web: 12, till: Infinity } },
+]
+
+/** What happens between those fences, and is over before it is fenced. */
+const troubles: readonly (WatchedOptions & { readonly from: number; readonly to: number })[] = [
+  { from: 60, to: 180, silentMs: { b2: 9_000 } },
+  { from: 900, to: 1_020, silentMs: { b1: 9_000, b2: 9_000 }, hasPermit: false, stating: { isAcked: false } },
 ]
 
 const epochSeconds = (seconds: number): number => Date.parse(at(seconds)) / 1_000
@@ -70,19 +77,21 @@ async function scrapeAt(now: number): Promise<readonly { readonly name: string; 
   showProtection(metrics, standing?.rooms.length ? undefined : protectionOf(new Map([['b', [cad]]]), ''))
   const { known } = healthy({ ...first, members })
   // The other room of a lost one has no room left to fail over to. Otherwise the story has no obstacle.
-  const overview = overviewOf({ ...known, losses, inventory: inventoryOf({}) }, [])
+  const trouble = troubles.find(({ from, to }) => from <= now && now < to)
+  const overview = trouble ? watched(trouble).overview : overviewOf({ ...known, losses, inventory: inventoryOf({}) }, [])
   const verdictOf = (isFenced: boolean) => (isFenced || !standing?.rooms.length ? 'yes' : 'no')
   showOverview(
     metrics,
     { ...overview, roomLosses: overview.roomLosses.map((loss) => ({ ...loss, verdict: verdictOf(loss.isFenced) }) as const) },
     losses,
   )
-  metrics.permitRemaining.set(4)
+  metrics.permitRemaining.set(trouble?.hasPermit === false ? 0 : 4)
   const instance = standing?.epoch === 9 ? 'b1' : 'a1'
   const shown = metrics.registry
     .getMetricsAsArray()
     .filter(
-      ({ name }) => /^roomfence_(?:vm|fence_|member|room_s|permit_rem|epoch$)/.test(name) && !/_(?:fence|recovery)_seconds$/.test(name),
+      ({ name }) =>
+        /^roomfence_(?:vm|fence_|member|node_state|room_s|permit_rem|epoch$)/.test(name) && !/_(?:fence|recovery)_seconds$/.test(name),
     )
   const families = await Promise.all(shown.map(async ({ name }) => metrics.registry.getSingleMetric(name)?.get()))
   return families.flatMap(
@@ -106,6 +115,9 @@ const OTHER_SERIES = [
   ofOther('room_state', 2, { room: 'b' }),
   ofOther('room_state', 6, { room: 'a' }, 'b1'),
   ofOther('room_state', 5, { room: 'b' }, 'b1'),
+  ...['a1', 'a2'].map((member) => ofOther('member_state', 0, { member, room: 'a' })),
+  ofOther('node_state', 0, { member: 'a1', room: 'a' }),
+  ofOther('node_state', 6, { member: 'a1', room: 'a' }, 'b1'),
   ofOther('fence_vms', 77, { fence: 'fence-3', state: 'running' }),
 ]
 
@@ -140,7 +152,11 @@ async function startPrometheus(folder: string, interval: number): Promise<{ read
 
 const dashboard = JSON.parse(readFileSync(new URL('../../../deploy/dashboards/roomfence.json', import.meta.url), 'utf8')) as {
   readonly annotations: { readonly list: readonly { readonly expr: string }[] }
-  readonly panels: readonly { readonly title: string; readonly targets: readonly { readonly expr: string }[] }[]
+  readonly panels: readonly {
+    readonly title: string
+    readonly targets: readonly { readonly expr: string }[]
+    readonly fieldConfig: { readonly defaults: { readonly mappings?: readonly { readonly options: Readonly<Record<number, object>> }[] } }
+  }[]
 }
 
 describe.skipIf(isMissing).each(INTERVALS)('scraped every %i s', (interval) => {
@@ -234,6 +250,19 @@ describe.skipIf(isMissing).each(INTERVALS)('scraped every %i s', (interval) => {
       'VMs not running': [{ one: 1, two: -1 }],
     })
     expect(panels['Fences']?.[1]).toMatchObject({ 'one fence-3': 2, 'two fence-3': 77 })
+  })
+
+  test('a node that is silent, paused or unknown is not green, also while its room runs', async () => {
+    const { targets, fieldConfig } = dashboard.panels.find(({ title }) => title === 'Nodes') ?? expect.fail('no panel')
+    const looksAt = async (now: number, cluster?: string) => {
+      const values = Object.entries(await valuesOf(targets[0]?.expr ?? '', now, cluster))
+      return Object.fromEntries(values.map(([node, value]) => [node, fieldConfig.defaults.mappings?.[0]?.options[value]]))
+    }
+    const [votes, silent, paused] = [{ color: 'green' }, { text: 'SILENT', color: 'orange' }, { text: 'PAUSED', color: 'red' }]
+    expect(await looksAt(125)).toMatchObject({ 'a1 a': votes, 'a2 a': votes, 'b1 b': votes, 'b2 b': silent })
+    expect(await looksAt(245)).toMatchObject({ 'b2 b': votes })
+    expect(await looksAt(965)).toMatchObject({ 'a1 a': paused, 'a2 a': paused, 'b1 b': silent, 'b2 b': silent })
+    expect(await looksAt(125, 'two')).toMatchObject({ 'a1 a': votes, 'a2 a': { text: 'unknown', color: 'gray' } })
   })
 
   test('each fence has one mark, at its start, and a return has none', async () => {

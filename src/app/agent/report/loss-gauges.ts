@@ -11,14 +11,16 @@ const MAX_VM_SERIES = 50
 
 const secondsOf = (time: string): number => Date.parse(time) / 1_000
 
-/** The values of `roomfence_room_state`. */
+/** The values of `roomfence_room_state` and `roomfence_node_state`. */
 const ROOM_STATES = ['running', 'resyncing', 'degraded', 'maintenance', 'fenced', 'paused', 'silent']
 
 /** Every agent exports these. What it cannot tell has no series, so that it is never taken for a zero or a yes. */
 export function showOverview(metrics: Metrics, { site, roomLosses, stalls }: Overview, losses: Losses | undefined): void {
-  const { roomState, roomSurvivable, vms, vmsDown, vmStall } = metrics
-  for (const gauge of [roomState, roomSurvivable, vms, vmStall]) gauge.reset()
+  const { roomState, nodeState, roomSurvivable, vms, vmsDown, vmStall } = metrics
+  for (const gauge of [roomState, nodeState, roomSurvivable, vms, vmStall]) gauge.reset()
   for (const { room, state } of site.rooms) roomState.set({ room }, ROOM_STATES.indexOf(state))
+  for (const { node, room, state } of site.rooms.flatMap(({ nodes }) => nodes))
+    nodeState.set({ member: node, room }, ROOM_STATES.indexOf(state))
   for (const { room, verdict } of roomLosses) if (verdict !== 'unknown') roomSurvivable.set({ room }, Number(verdict === 'yes'))
   for (const [state, count] of Object.entries(site.counts ?? {})) vms.set({ state }, count)
   for (const stall of stalls.slice(-MAX_VM_SERIES)) vmStall.set({ vm: fullName(stall) }, stall.seconds)
