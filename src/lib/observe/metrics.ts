@@ -253,7 +253,7 @@ const lossMetrics = ({ gauge }: Maker) => ({
     'State of each room as this agent sees it: 0 running, 1 resyncing, 2 degraded, 3 in maintenance, 4 fenced, 5 paused, 6 silent.',
     ['room'],
   ),
-  nodeState: gauge('node_state', '`roomfence_room_state` for each node.', ['member', 'room']),
+  nodeState: gauge('node_state', 'Like `roomfence_room_state`, for each node.', ['member', 'room']),
   vms: gauge('vms', 'VMs by state: running, starting, frozen, paused, down, unknown or off. Absent until read.', ['state']),
   vmStall: gauge('vm_stall_seconds', 'How long a VM is, or was last, frozen or paused. The last 50 stalls.', ['vm']),
   vmsDown: gauge('vms_down', 'VMs that ran before a fence, do not run now, and need an operator. Absent if this agent cannot tell.'),
