@@ -245,6 +245,16 @@ spec:
                           state: { type: string, description: "frozen: DRBD held its writes. paused: its node had no permit." }
                           from: { type: string }
                           seconds: { type: number }
+                    actions:
+                      type: array
+                      description: When fencing was suspended or resumed, from the loss until the un-fence.
+                      items:
+                        type: object
+                        properties:
+                          kind: { type: string, description: suspend or resume. }
+                          epoch: { type: integer, format: int64 }
+                          by: { type: string }
+                          at: { type: string }
                 overflow: { type: string, description: "The rest of very long lists, as base64 of gzipped JSON. roomfence explain prints all workloads." }
                 leases:
                   type: array

@@ -56,7 +56,8 @@ export class Reporter {
       forecast: async (room, survey) => forecastRoom(room, survey, this.#drillOptions()),
     })
     this.#tracker = new ConditionTracker(env, conditionTypes, isCoordinator)
-    this.report = new Report(env, { isCoordinator, failovers, counted: () => this.#capacity.result, storage })
+    const { actions } = context.operatorWork
+    this.report = new Report(env, { isCoordinator, failovers, actions, counted: () => this.#capacity.result, storage })
   }
 
   /** Called several times a second. */

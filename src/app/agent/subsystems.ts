@@ -163,7 +163,7 @@ const journalOf = ({ network, recorder, operatorWork, log, metrics }: AgentConte
     const evidence = verdicts.about(membership, before)
     network.setMembers(state().durable.membership)
     recorder.onLearned(membership, before)
-    operatorWork.onLearned(cause, realClock.isoTime())
+    operatorWork.onLearned(epoch, cause, realClock.isoTime())
     log.warn({ epoch, cause, fenced: fencedNodes(membership), ...evidence }, `epoch ${epoch}: ${cause.kind}`)
     if (cause.kind === 'fence' || cause.kind === 'forced') metrics.fences.inc()
     return evidence

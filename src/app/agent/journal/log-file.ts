@@ -1,6 +1,8 @@
 /** A copy of the log on the host's disk, which outlives the pod. Writing is best effort and never delays the agent. Adapter. */
 import { promises as disk } from 'node:fs'
 import type { Cause, Membership } from '../../../consensus/protocol/membership.ts'
+import type { OperatorAction } from '../../../domain/failover/fence/fence.ts'
+import { MAX_ACTIONS } from '../../../domain/failover/outcome/fence-report.ts'
 
 /** A power loss loses this much of the log. */
 const WRITE_AFTER_MS = 1_000
@@ -81,18 +83,24 @@ export interface WorkInForce extends Partial<Begun> {
   readonly what: string
 }
 
-/** Records who suspended fencing or started maintenance, and when. The membership does not keep that. */
+/** Records who suspended or resumed fencing or started maintenance, and when. The membership does not keep that. */
 export class OperatorWork {
   #suspended: Begun | undefined
   readonly #maintained = new Map<string, Begun>()
+  #actions: readonly OperatorAction[] = []
+  #epoch = -1
 
   /** @param before the log of this agent's earlier runs */
   constructor(before: readonly LogLine[]) {
     for (const { cause, epoch, time } of before)
-      if (typeof epoch === 'number' && typeof cause === 'object' && cause !== null) this.onLearned(cause as Cause, time)
+      if (typeof epoch === 'number' && typeof cause === 'object' && cause !== null) this.onLearned(epoch, cause as Cause, time)
   }
 
-  onLearned(cause: Cause, since: string): void {
+  /** The latest suspensions and resumptions, oldest first. */
+  readonly actions = (): readonly OperatorAction[] => this.#actions
+
+  onLearned(epoch: number, cause: Cause, since: string): void {
+    this.#addAction(epoch, cause, since)
     if (cause.kind === 'pause-fencing') this.#suspended = { by: cause.by, since }
     if (cause.kind !== 'maintenance') return
     for (const node of cause.nodes)
@@ -110,5 +118,17 @@ export class OperatorWork {
       ...(by === null ? [] : [{ what: 'fencing is suspended', by, ...(this.#suspended?.by === by && { since: this.#suspended.since }) }]),
       ...[...together.values()].map((ones) => ({ what: `${ones.join(', ')} in maintenance`, ...this.#maintained.get(ones[0] ?? '') })),
     ]
+  }
+
+  #addAction(epoch: number, cause: Cause, at: string): void {
+    if (epoch === this.#epoch) return
+    // The log has outlived an earlier installation.
+    if (epoch < this.#epoch) this.#actions = []
+    // An epoch that this agent skipped may have ended the suspension, which would then seem to be in force at every later loss.
+    if (epoch > this.#epoch + 1 && this.#actions.at(-1)?.kind === 'suspend') this.#actions = this.#actions.slice(0, -1)
+    this.#epoch = epoch
+    if (cause.kind !== 'pause-fencing' && cause.kind !== 'resume-fencing') return
+    const kind = cause.kind === 'pause-fencing' ? 'suspend' : 'resume'
+    this.#actions = [...this.#actions, { kind, epoch, by: cause.by, at } as const].slice(-MAX_ACTIONS)
   }
 }

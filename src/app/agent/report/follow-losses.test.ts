@@ -27,8 +27,16 @@ test('the coordinator follows the VMs through a failover, and another agent read
     underWay: () => (world.isExecuting ? [roomB.id] : []),
     record: async (...values: Parameters<Failovers['record']>) => !world.isExecuting && writer.record(...values),
   }
+  const suspension = { kind: 'suspend', epoch: 6, by: 'ada', at: new Date(0).toISOString() } as const
+  // Only the coordinator has seen the suspension.
   const agentOf = (isCoordinator: boolean) =>
-    new IncidentFollower(env, { isCoordinator: () => isCoordinator, failovers, instances, stalls: () => [] })
+    new IncidentFollower(env, {
+      isCoordinator: () => isCoordinator,
+      failovers,
+      instances,
+      stalls: () => [],
+      actions: () => (isCoordinator ? [suspension] : []),
+    })
   const coordinator = agentOf(true)
   const timer = setInterval(coordinator.review, 50)
   onTestFinished(async () => {
@@ -64,7 +72,7 @@ test('the coordinator follows the VMs through a failover, and another agent read
   expect(other.losses().fences).toEqual([])
   await expect
     .poll(async () => other.refresh().then(other.losses))
-    .toMatchObject({ fences: [{ fence: 'fence-7', unfenced: { by: 'operator' } }] })
+    .toMatchObject({ fences: [{ fence: 'fence-7', unfenced: { by: 'operator' }, actions: [suspension] }] })
   expect(other.losses().vms.map(({ downSeconds }) => downSeconds)).toEqual(vms.map(({ downSeconds }) => downSeconds))
 }, 60_000)
 

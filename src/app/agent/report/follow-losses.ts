@@ -7,9 +7,9 @@ import { silentAfterMs } from '../../../consensus/protocol/timings.ts'
 import type { Env } from '../../../domain/env.ts'
 import type { Observed } from '../../../domain/failover/executor/stored-fence.ts'
 import { readFence, readFences } from '../../../domain/failover/fence/fence-object.ts'
-import type { Fence, Stall } from '../../../domain/failover/fence/fence.ts'
+import type { Fence, OperatorAction, Stall } from '../../../domain/failover/fence/fence.ts'
 import { fenceId, fullName } from '../../../domain/failover/fence/names.ts'
-import { earlyVms, MAX_REPORTED, stallsDuring } from '../../../domain/failover/outcome/fence-report.ts'
+import { actionsDuring, earlyVms, MAX_REPORTED, stallsDuring } from '../../../domain/failover/outcome/fence-report.ts'
 import {
   type FenceOutcomes,
   fenceSummary,
@@ -35,6 +35,7 @@ export interface IncidentSources {
   readonly failovers: Pick<Failovers, 'underWay' | 'record'>
   readonly instances: Pick<VmWatch, 'inventory' | 'stopped' | 'version'>
   readonly stalls: () => readonly Stall[]
+  readonly actions: () => readonly OperatorAction[]
 }
 
 interface Followed extends FenceOutcomes {
@@ -209,7 +210,7 @@ export class IncidentFollower {
   }
 
   #judged(fence: Fence): Followed {
-    const { instances, stalls } = this.#sources
+    const { instances, stalls, actions } = this.#sources
     const state = this.#env.state()
     const watchdogs = [...state.process.contacts.values()].map(({ statement }) => statement?.watchdogMs ?? 0)
     const maxProofMs = silentAfterMs(proofTimesOf(state), Math.max(0, ...watchdogs))
@@ -220,7 +221,8 @@ export class IncidentFollower {
     const survivors = live ? followSurvivors(known?.survivors, fence, live, nowMs) : known?.survivors
     const early = earlyVms(fence, [...(known?.early ?? []), ...instances.stopped()])
     const outcomes = vmOutcomes({ fence, live, before, survivors, early, nowMs, maxProofMs })
-    return { fence, survivors, early, stalls: stallsDuring(fence, stalls()), outcomes, isObserved: (live ?? before) !== undefined }
+    const during = { stalls: stallsDuring(fence, stalls()), actions: actionsDuring(fence, actions()) }
+    return { fence, survivors, early, ...during, outcomes, isObserved: (live ?? before) !== undefined }
   }
 
   #judge(): void {
@@ -260,13 +262,14 @@ export class IncidentFollower {
 const isOpen = ({ fence: { spec, status }, outcomes }: FenceOutcomes): boolean =>
   !spec.dryRun && (status.phase !== 'Unfenced' || outcomes.some(isMissing))
 
-function observedOf({ outcomes: vms, early = [], stalls = [] }: FenceOutcomes): Observed {
+function observedOf({ outcomes: vms, early = [], stalls = [], actions = [] }: FenceOutcomes): Observed {
   const outcomes = Object.fromEntries(vms.map((one) => [fullName(one), recordedOutcome(one)]))
   const open = new Set(stalls.filter(({ isOpen: isStalled }) => isStalled).map(fullName))
   const report = {
     down: vms.filter(({ state }) => state === 'down').length,
     earlyVms: early.slice(0, MAX_REPORTED).map(({ fencedIn: _epoch, ...vm }) => ({ ...vm, outcome: outcomes[fullName(vm)] })),
     stalls: stalls.filter((stall) => !open.has(fullName(stall))).slice(0, MAX_REPORTED),
+    ...(actions.length > 0 && { actions }),
   }
   return { outcomes, report }
 }

@@ -16,7 +16,7 @@ import { showLosses, showMembers, showOverview, showProtection } from './loss-ga
 import { StatusConfigMap } from './published-status.ts'
 import { VmWatch } from './vm-watch.ts'
 
-export interface ReportSources extends Pick<IncidentSources, 'isCoordinator' | 'failovers'> {
+export interface ReportSources extends Pick<IncidentSources, 'isCoordinator' | 'failovers' | 'actions'> {
   readonly storage: Pick<Storage, 'status' | 'reported'>
   /** The result of this agent's own count. */
   readonly counted: () => ClusterCount | undefined

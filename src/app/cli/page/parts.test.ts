@@ -51,6 +51,23 @@ test("the timeline marks the fence and the operator's actions", () => {
   expect(plain(part)).toMatch(/01:24:07 fence-1: b1, b2 fenced .* 01:24:13 ada confirmed that the nodes are off 01:24:19 un-fenced by bob$/)
 })
 
+test('the page and the report mark a suspension and its end, as the Fence records them', () => {
+  const actions = [
+    { kind: 'suspend', epoch: 1, by: MARKUP, at: at(-86_400) },
+    { kind: 'resume', epoch: 2, by: 'bob', at: at(6) },
+  ] as const
+  const report = { down: 1, earlyVms: [], stalls: [], actions }
+  const recorded = { ...started, spec: { ...started.spec, epoch: 3 }, status: { ...started.status, report } }
+  const { incidents } = lossesOf([{ fence: recorded, outcomes: vmOutcomes({ fence: recorded, nowMs: Date.parse(at(60)) }) }])
+  const file = incidents.map((incident) => documentOf(reportParts(incident, [recorded], overview, at(60)))).join()
+  for (const part of [partsOf({ ...overview, incidents }, '').incident, file]) {
+    expect(part.match(/(?<=<text class="mark"[^>]*>)[^<]+/g)).toEqual(['suspend', 'resume, fence'])
+    expect(plain(part)).toMatch(
+      /2026-12-21 01:24:00 &lt;img\S* \S+ suspended fencing 01:24:00 last sign of life 01:24:06 bob resumed fencing 01:24:07 fence-3/,
+    )
+  }
+})
+
 test('names and messages from the cluster stay text, on the page and in the report', () => {
   const report = overview.incidents.map((incident) => documentOf(reportParts(incident, [fence], overview, at(60)))).join()
   for (const text of [report, Object.values(partsOf(overview, '')).join()]) {

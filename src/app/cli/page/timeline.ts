@@ -1,6 +1,7 @@
 /** Draws an incident as one bar for each VM. The bars are SVG, because the security policy allows no style attributes. Pure. */
 import type { Stall } from '../../../domain/failover/fence/fence.ts'
 import { fullName } from '../../../domain/failover/fence/names.ts'
+import { distinctActions } from '../../../domain/failover/outcome/fence-report.ts'
 import type { Incident } from '../../../domain/failover/outcome/losses.ts'
 import type { VmOutcome } from '../../../domain/failover/outcome/vm-outcome.ts'
 import { countsText, downtimeText, durationText, stallsText, timeText } from '../../../report/conditions/vm-lines.ts'
@@ -59,13 +60,20 @@ function segmentsOf(vm: VmOutcome, incident: Incident): readonly Segment[] {
   return isOpen ? [...segments, { phase: 'down', from: at(vm.stoppedAgainAt) ?? from, to: now }] : segments
 }
 
+const byTime = (a: Pick<Mark, 'at'>, b: Pick<Mark, 'at'>): number => Date.parse(a.at) - Date.parse(b.at)
+
 function marksOf({ fences, unfenced }: Incident): readonly Mark[] {
   const marks = fences.flatMap(({ fence, fencedAt, nodes, reason, confirmed }) => [
     { at: fencedAt, label: 'fence', text: `${fence}: ${nodes.join(', ')} fenced (${reason})` },
     ...(confirmed ? [{ at: confirmed.at, label: 'confirmed', text: `${confirmed.by} confirmed that the nodes are off` }] : []),
   ])
+  const actions = distinctActions(fences.flatMap((one) => one.actions ?? [])).map(({ kind, by, at }) => ({
+    at,
+    label: kind,
+    text: `${by} ${kind === 'suspend' ? 'suspended' : 'resumed'} fencing`,
+  }))
   const end = unfenced ? [{ at: unfenced.at, label: 'un-fence', text: `un-fenced by ${unfenced.by}` }] : []
-  return [...marks, ...end].sort((a, b) => Date.parse(a.at) - Date.parse(b.at))
+  return [...actions, ...marks, ...end].sort(byTime)
 }
 
 const rect = ({ phase }: Pick<Segment, 'phase'>, x: string, width: string, title: string): Html => {
@@ -114,8 +122,11 @@ function bars(incident: Incident, maxRows: number): Html {
       why === undefined ? html`` : html`<div class="bar ${isDown ? 'bad' : 'idle'}"><span class="why">${why}</span></div>`
     }`
   }
-  // The labels of fences that follow each other closely would overlap.
-  const labelled = marks.filter(({ seconds }, index) => index === 0 || x(seconds) - x(marks[index - 1]?.seconds ?? 0) > 15)
+  // Marks that follow each other closely share one label, because theirs would overlap.
+  const firsts = marks.filter(({ seconds }, index) => index === 0 || x(seconds) - x(marks[index - 1]?.seconds ?? 0) > 15)
+  const labelled = [...Map.groupBy(marks, ({ seconds }) => firsts.findLast((one) => one.seconds <= seconds)?.seconds ?? 0)].map(
+    ([seconds, close]) => ({ seconds, label: [...new Set(close.map((one) => one.label))].join(', ') }),
+  )
   const legend = Object.keys(PHASES).map(
     (phase) => html`<li><svg>${rect({ phase: phase as Segment['phase'] }, '0', '100%', phase)}</svg>${phase}</li>`,
   )
@@ -128,10 +139,12 @@ export const incidentTitle = ({ subject, cause }: Incident): string => `${subjec
 
 export function timeline(incident: Incident, maxRows: number): Html {
   const { id, startedAt, cause, vms, stalls } = incident
-  const events = [{ at: startedAt, text: cause === 'loss' ? 'last sign of life' : 'the stop began' }, ...marksOf(incident)]
+  const events = [{ at: startedAt, text: cause === 'loss' ? 'last sign of life' : 'the stop began' }, ...marksOf(incident)].sort(byTime)
+  // A suspension can be days older than the loss, and an un-fence days later.
+  const clockText = (at: string): string => at.slice(at.startsWith(startedAt.slice(0, 10)) ? 11 : 0, 19).replace('T', ' ')
   return html`<section class="card"><div class="row"><h2>${incident.unfenced ? 'Past incident' : 'Incident'}: ${incidentTitle(incident)}</h2><span class="soft">${id}, ${timeText(startedAt)}</span></div><p>${countsText(
     incident,
   )} ${stallsText(stalls)}</p>${vms.length + stalls.length === 0 ? html`` : bars(incident, maxRows)}<ol class="events">${events.map(
-    ({ at, text }) => html`<li><time>${at.slice(11, 19)}</time>${text}</li>`,
+    ({ at, text }) => html`<li><time>${clockText(at)}</time>${text}</li>`,
   )}</ol></section>`
 }

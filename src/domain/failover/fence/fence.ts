@@ -90,10 +90,18 @@ const stall = z.object({
   seconds: z.number(),
 })
 
+const action = z.object({
+  kind: about('suspend or resume.', oneOf<'suspend' | 'resume'>()),
+  epoch: epochNumber,
+  by: text,
+  at: text,
+})
+
 const report = z.object({
   down: about('The VMs that do not run and need an operator.', z.int()),
   earlyVms: about('The VMs that stopped on these nodes before the fence. KubeVirt restarts them.', z.array(earlyVm)),
   stalls: about('The VMs on other nodes that were frozen or paused meanwhile.', z.array(stall)),
+  actions: z.optional(about('When fencing was suspended or resumed, from the loss until the un-fence.', z.array(action))),
 })
 
 const fencedNode = z.object({
@@ -201,6 +209,7 @@ export type WrittenReply = Omit<Stored<typeof reply>, 'by' | 'at'>
 export type StoredStatus = Stored<typeof fenceStatus>
 export type FenceStatus = Omit<StoredStatus, 'overflow'>
 export type FenceReport = Stored<typeof report>
+export type OperatorAction = Stored<typeof action>
 export type OperatorNeed = Stored<typeof operatorNeed>
 /** The record of a VM, or of another workload that needs a proof or must stay. */
 export type VmRecord = Stored<typeof vmRecord>

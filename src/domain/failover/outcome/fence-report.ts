@@ -1,5 +1,5 @@
 /** Attributes to a fence what agents saw around it, and what its executor does not record. Pure. */
-import type { EarlyVm, Fence, Stall } from '../fence/fence.ts'
+import type { EarlyVm, Fence, OperatorAction, Stall } from '../fence/fence.ts'
 import { fullName } from '../fence/names.ts'
 
 /** A node that stops in order ends its VMs first, and asks for its fence afterwards. */
@@ -8,14 +8,16 @@ const ORDERLY_STOP_MS = 60_000
 const NOTICE_MS = 30_000
 /** Bounds the size of the Fence. */
 export const MAX_REPORTED = 500
+export const MAX_ACTIONS = 20
 
 export const isPlanned = ({ spec }: Fence): boolean => spec.nodes.every((node) => spec.consented?.includes(node))
 
 export const lastSeenAtOf = ({ spec, createdAt }: Fence, node: string): string => spec.evidence?.lastSeenAt?.[node] ?? createdAt
 
+const startMsOf = (fence: Fence): number => Math.min(...fence.spec.nodes.map((node) => Date.parse(lastSeenAtOf(fence, node))))
+
 function overlaps(fence: Fence, fromMs: number, toMs: number): boolean {
-  const startMs = Math.min(...fence.spec.nodes.map((node) => Date.parse(lastSeenAtOf(fence, node))))
-  return toMs >= startMs - (isPlanned(fence) ? ORDERLY_STOP_MS : 0) && fromMs <= Date.parse(fence.createdAt) + NOTICE_MS
+  return toMs >= startMsOf(fence) - (isPlanned(fence) ? ORDERLY_STOP_MS : 0) && fromMs <= Date.parse(fence.createdAt) + NOTICE_MS
 }
 
 /**
@@ -42,4 +44,17 @@ export function stallsDuring(fence: Fence, seen: readonly Stall[]): readonly Sta
   const names = new Set(recorded.map(fullName))
   const isDuring = ({ from, seconds }: Stall): boolean => overlaps(fence, Date.parse(from), Date.parse(from) + 1_000 * seconds)
   return [...recorded, ...seen.filter((stall) => !names.has(fullName(stall)) && !fence.spec.nodes.includes(stall.node) && isDuring(stall))]
+}
+
+/** Oldest first, and one for each epoch: the last one listed. */
+export const distinctActions = (actions: readonly OperatorAction[]): readonly OperatorAction[] =>
+  [...new Map(actions.map((one) => [one.epoch, one])).values()].sort((a, b) => a.epoch - b.epoch)
+
+/** The actions from the loss until the un-fence, after the suspension that was in force at the loss. The recorded ones take precedence. */
+export function actionsDuring(fence: Fence, seen: readonly OperatorAction[]): readonly OperatorAction[] {
+  const { phase, unfenced, report } = fence.status
+  const endEpoch = phase === 'Unfenced' ? Math.max(fence.spec.epoch, ...unfenced.map(({ epoch }) => epoch)) : Infinity
+  const all = distinctActions([...seen, ...(report?.actions ?? [])]).filter(({ epoch }) => epoch < endEpoch)
+  const earlier = all.filter(({ at }) => Date.parse(at) < startMsOf(fence)).length
+  return all.slice(all[earlier - 1]?.kind === 'suspend' ? earlier - 1 : earlier).slice(0, MAX_ACTIONS)
 }

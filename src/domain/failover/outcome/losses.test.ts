@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { at, instanceOf, liveOf, lostFence, vmOf } from '../../../../test/support/lost-vms.ts'
-import type { EarlyVm, Fence, Stall } from '../fence/fence.ts'
-import { earlyVms, stallsDuring } from './fence-report.ts'
+import type { EarlyVm, Fence, OperatorAction, Stall } from '../fence/fence.ts'
+import { actionsDuring, earlyVms, stallsDuring } from './fence-report.ts'
 import { lossesOf } from './losses.ts'
 import { vmOutcomes } from './vm-outcome.ts'
 
@@ -102,4 +102,32 @@ test('a VM that its guest shut down just before a maintenance is off, and not do
   const input = { fence: fenceOf(1, 'b1', 12), early: [stopped('db', 'b1', 9)], nowMs: Date.parse(at(600)) }
   expect(vmOutcomes({ ...input, live: liveOf(vmOf('RerunOnFailure')) })).toMatchObject([{ state: 'off' }])
   expect(vmOutcomes({ ...input, live: liveOf(vmOf('Always')) })).toMatchObject([{ state: 'down' }])
+})
+
+/** Suspensions have odd epochs, and resumptions even ones. */
+const action = (epoch: number, second: number): OperatorAction => ({
+  kind: epoch % 2 === 1 ? 'suspend' : 'resume',
+  epoch,
+  by: 'ada',
+  at: at(second),
+})
+
+function actionsOf(seen: readonly OperatorAction[], recorded: readonly OperatorAction[] = []): readonly OperatorAction[] {
+  const { spec, status, ...fence } = lostFence([], 'Unfenced')
+  const unfenced = status.unfenced.map((one) => ({ ...one, epoch: 10 }))
+  const report = { down: 0, earlyVms: [], stalls: [], actions: recorded }
+  return actionsDuring({ ...fence, spec: { ...spec, epoch: 5 }, status: { ...status, unfenced, report } }, seen)
+}
+
+test('a fence has the suspension that was in force at the loss, and all actions until its un-fence', () => {
+  const [earlier, during] = [
+    [action(1, -900), action(2, -800)],
+    [action(3, -60), action(4, 6), action(7, 100)],
+  ]
+  expect(actionsOf([...earlier, ...during, action(12, 700)])).toEqual(during)
+  expect(actionsOf(earlier)).toEqual([])
+})
+
+test('an agent that learned of an action late takes its time from the Fence', () => {
+  expect(actionsOf([action(4, 50)], [action(3, -60), action(4, 6)])).toEqual([action(3, -60), action(4, 6)])
 })

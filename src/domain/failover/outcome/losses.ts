@@ -1,7 +1,7 @@
 /** The recent fences and their VMs, in a form of bounded size. Pure. */
-import type { EarlyVm, Fence, FenceStatus, OperatorNeed, Stall, VmState } from '../fence/fence.ts'
+import type { EarlyVm, Fence, FenceStatus, OperatorAction, OperatorNeed, Stall, VmState } from '../fence/fence.ts'
 import { fenceId, fullName, compareText } from '../fence/names.ts'
-import { isPlanned, lastSeenAtOf } from './fence-report.ts'
+import { actionsDuring, isPlanned, lastSeenAtOf } from './fence-report.ts'
 import { byAttention, countsOf, longestDownSeconds, type Survivor, type VmOutcome } from './vm-outcome.ts'
 
 export interface FenceSummary {
@@ -16,6 +16,8 @@ export interface FenceSummary {
   readonly unplacedPods: number
   /** An operator confirmed that nodes are off. */
   readonly confirmed?: { readonly at: string; readonly by: string }
+  /** When operators suspended or resumed fencing. Absent if they did not. */
+  readonly actions?: readonly OperatorAction[]
   /** The rooms, or the nodes if no whole room was fenced. */
   readonly subject: string
   /** `planned`: every node stopped its workloads and asked for the fence, as in a maintenance or a shutdown. */
@@ -43,6 +45,8 @@ export interface FenceOutcomes {
   readonly outcomes: readonly VmOutcome[]
   readonly early?: readonly EarlyVm[]
   readonly stalls?: readonly Stall[]
+  /** The default is what the Fence has recorded. */
+  readonly actions?: readonly OperatorAction[]
   readonly survivors?: readonly Survivor[] | undefined
 }
 
@@ -53,7 +57,7 @@ export const noLosses: Losses = { fences: [], incidents: [], vms: [], counts: co
 
 export const isMissing = ({ state }: VmOutcome): boolean => state === 'down' || state === 'starting'
 
-export function fenceSummary({ fence, outcomes }: FenceOutcomes): FenceSummary {
+export function fenceSummary({ fence, outcomes, actions = actionsDuring(fence, []) }: FenceOutcomes): FenceSummary {
   const { spec, status, createdAt } = fence
   const starts = [...spec.nodes.map((node) => lastSeenAtOf(fence, node)), ...outcomes.map(({ lastSeenAt }) => lastSeenAt)]
   const last = status.phase === 'Unfenced' ? status.unfenced.at(-1) : undefined
@@ -67,6 +71,7 @@ export function fenceSummary({ fence, outcomes }: FenceOutcomes): FenceSummary {
     ...(status.phase === 'NeedsOperator' && { operator: status.operator }),
     unplacedPods: status.counts.unplaced,
     ...(status.confirmation?.reply === 'Accepted' && { confirmed: { at: status.confirmation.at, by: status.confirmation.by } }),
+    ...(actions.length > 0 && { actions }),
     fencedAt: status.startedAt || createdAt,
     subject: (spec.rooms.length > 0 ? spec.rooms : spec.nodes).join(', '),
     cause: isPlanned(fence) ? 'planned' : 'loss',
