@@ -40,6 +40,12 @@ it.each([
   expect(movedAfterSeconds).toBeLessThan(10)
 })
 
-it('hostile schedules violate no property', async () => {
-  for (let seed = 1; seed <= 25; seed++) expect((await runSchedule(generate(seed, 'array'))).violations, `seed ${seed}`).toEqual([])
+it('hostile schedules violate no property, and reach the release of volumes and the start of Manual VMs', async () => {
+  const counted: string[] = []
+  for (let seed = 1; seed <= 25; seed++) {
+    const { violations, counts } = await runSchedule(generate(seed, 'array'))
+    expect(violations, `seed ${seed}`).toEqual([])
+    counted.push(...counts.keys())
+  }
+  expect(counted).toEqual(expect.arrayContaining(['volumes released', 'manual starts', 'graceful deletes']))
 })

@@ -10,6 +10,39 @@ export const scenarioMutations: readonly ScenarioMutation[] = [
   ...livenessMutations,
   ...harmMutations,
   {
+    name: 'a Manual VM is not started',
+    edits: [edit('domain/failover/plan/vm.ts#byRunStrategy', "started', { kind: 'start' })", "started')")],
+    scenario: 'manual-vms-lose-a-room',
+  },
+  {
+    name: 'a Manual VM is started although something else deleted its pod before the proof',
+    edits: [edit('domain/failover/plan/plan.ts#followVms', "if (workload.proof === '') return", 'if (false) return')],
+    scenario: 'pods-force-deleted-before-the-proof',
+  },
+  {
+    name: 'a ReadWriteOnce disk waits for the out-of-service taint',
+    edits: [edit('domain/failover/plan/attachments.ts#releaseVolumeSteps', 'volumes.length === 0', 'true')],
+    scenario: 'volume-released-beside-a-waiting-pod',
+  },
+  {
+    name: 'a volume is released without a proof',
+    // Each rule covers the other.
+    edits: [
+      edit('domain/failover/plan/attachments.ts#releasableOn', 'hasUnprovedDeletion(node, input, present)', 'false'),
+      edit(
+        'domain/failover/plan/attachments.ts#releasableOn',
+        'proofs.workload(node, [path.name.handle]).isProved && dataGate([path.name]).isOpen',
+        'true',
+      ),
+    ],
+    scenario: 'pods-force-deleted-before-the-proof',
+  },
+  {
+    name: 'a pod is deleted by force without a check of its node’s boot',
+    edits: [edit('domain/failover/executor/execute-step.ts#checkBoot', '.bootId === bootId', '')],
+    scenario: 'node-reboots-behind-a-stale-watch',
+  },
+  {
     name: 'a writer keeps running when a snapshot lifts its freeze',
     edits: [edit('domain/drbd/frozen-writers.ts#frozenWriter', 'suspended.user || !suspended.fencing', 'false')],
     scenario: 'snapshot-ends-after-a-link-cut',

@@ -51,6 +51,9 @@ const fault = z.discriminatedUnion('kind', [
   z.strictObject({ kind: z.literal('stuck'), target, forMs: duration }),
   z.strictObject({ kind: z.literal('witness'), how: z.enum(['down', 'up', 'slow', 'quick', 'restore', 'empty']) }),
   z.strictObject({ kind: z.literal('api'), how: z.enum(['down', 'up', 'rollback']) }),
+  z.strictObject({ kind: z.literal('refuse-deletes'), forMs: duration }),
+  z.strictObject({ kind: z.literal('hang-watches'), forMs: duration }),
+  z.strictObject({ kind: z.literal('force-delete'), vm: vmNumber }),
   z.strictObject({ kind: z.literal('unfence'), target, isChecked: z.optional(z.boolean()) }),
   z.strictObject({ kind: z.literal('confirm-dead'), target }),
   z.strictObject({ kind: z.literal('type-confirm-dead'), target, at: target }),
@@ -106,6 +109,8 @@ const expectation = z.strictObject({
   run: z.array(target),
   /** The exception: VMs that first started here do not write. */
   down: z._default(z.array(target), []),
+  /** Every pod on the array writes on one of these, and none if the list is empty. Not checked if absent. */
+  runOnArray: z.optional(z.array(target)),
   /** No VM was stopped, moved or restarted. */
   sameCopies: z._default(z.boolean(), false),
   /** Whether the witness has its vote. Not checked if absent. */
@@ -150,6 +155,12 @@ const file = z
     witness: z._default(z.boolean(), true),
     paths: z._default(between(1, 2), 1),
     vms: z._default(between(0, 20), 4),
+    /** The VMs with `runStrategy: Manual`. */
+    manualVms: z.optional(z.array(vmNumber)),
+    /** The VMs whose disks are ReadWriteOnce. */
+    singleNodeVms: z.optional(z.array(vmNumber)),
+    /** Pods with a volume on a storage array, by their first node. They alternate between ReadWriteMany and ReadWriteOnce. */
+    array: z.optional(nodeList),
     /** Without `volumes`. `pairs`: one replica in each of two rooms. `linstor`: also a tie-breaker, and `quorum majority`. */
     layout: z._default(z.enum(['pairs', 'linstor']), 'pairs'),
     /** One per VM, in place of `layout`. */
@@ -192,7 +203,7 @@ const file = z
     repair: z._default(z.boolean(), true),
   })
   .check(
-    z.superRefine(({ rooms, steps, expect, untilMs, volumes = [], demo: inDemo }, context) => {
+    z.superRefine(({ rooms, steps, expect, untilMs, volumes = [], array = [], manualVms, singleNodeVms, demo: inDemo }, context) => {
       const known = new Set([...placesIn(rooms), 'witness', 'api'])
       const check = (name: string, path: (string | number)[]): void => {
         if (!known.has(name)) context.addIssue({ code: 'custom', path, message: `saw ${name}; allowed: ${[...known].join(', ')}` })
@@ -200,7 +211,8 @@ const file = z
       for (const [i, { home, replicas, tieBreaker, moreDisks = [] }] of volumes.entries())
         for (const name of [home, ...replicas, ...moreDisks.flat(), ...(tieBreaker === undefined ? [] : [tieBreaker])])
           check(name, ['volumes', i])
-      if (volumes.length > 0 && typeof inDemo !== 'string')
+      for (const name of array) check(name, ['array'])
+      if ((volumes.length > 0 || array.length > 0 || manualVms || singleNodeVms) && typeof inDemo !== 'string')
         context.addIssue({ code: 'custom', path: ['demo'], message: 'the demo has volumes of its own: say "no, because ..."' })
       for (const [i, step] of steps.entries())
         for (const [field, value] of Object.entries(step.fault))
@@ -208,7 +220,8 @@ const file = z
             check(String(value), ['steps', i, 'fault', field])
           else if (field === 'between') for (const name of value as string[]) check(name, ['steps', i, 'fault', field])
       for (const [i, one] of expect.entries()) {
-        for (const field of ['fenced', 'run', 'down'] as const) for (const name of one[field]) check(name, ['expect', i, field])
+        for (const field of ['fenced', 'run', 'down', 'runOnArray'] as const)
+          for (const name of one[field] ?? []) check(name, ['expect', i, field])
         const beforeMs = expect[i - 1]?.atMs ?? -1
         if (one.atMs <= beforeMs) context.addIssue({ code: 'custom', path: ['expect', i, 'atMs'], message: `must be after ${beforeMs}` })
       }

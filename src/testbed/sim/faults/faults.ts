@@ -3,6 +3,7 @@ import { askRelease } from '../node/datastore.ts'
 import { migrate } from '../node/migration.ts'
 import { startTwin } from '../node/twin.ts'
 import type { Fault, Moment, Strike } from '../schedule/schedule.ts'
+import { removePod } from '../world/api.ts'
 import type { SimNode, World } from '../world/world.ts'
 import { changeHost } from './hosts.ts'
 import { changeLinks } from './links.ts'
@@ -85,6 +86,14 @@ export function applyFault(world: World, fault: Fault, at: SimNode | undefined):
       return witnessFault(world, fault.how)
     case 'api':
       return apiFault(world, fault.how)
+    case 'refuse-deletes':
+      world.api.refusesDeletesUntilMs = world.timeline.nowMs + fault.forMs
+      return
+    case 'hang-watches':
+      world.api.watchesHangUntilMs = world.timeline.nowMs + fault.forMs
+      return
+    case 'force-delete':
+      return removePod(world, fault.vm)
     case 'unfence':
     case 'suspension':
     case 'raise-format':

@@ -30,6 +30,8 @@ export function repair(world: World): void {
   witness.goodSinceMs = timeline.nowMs
   api.isUp = true
   api.isSlow = false
+  api.refusesDeletesUntilMs = -Infinity
+  api.watchesHangUntilMs = -Infinity
   for (const twin of world.twins.values()) {
     endTwin(world, twin)
     endCopied(world, twin)

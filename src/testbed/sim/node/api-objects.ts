@@ -1,6 +1,9 @@
 /** The objects of the simulated API server, in Kubernetes' own form. The shipped code reads them with its own parsers. */
 import { fencedTaint, outOfServiceTaint } from '../../../domain/failover/fence/taints.ts'
 import { NODE_LEASE_NAMESPACE } from '../../../domain/failover/plan/leases.ts'
+import { AGENT_ANNOTATION } from '../../../lib/kubernetes/node.ts'
+import { inUseName } from '../../../lib/kubernetes/volumes.ts'
+import { isAttachable, isManual, isSingleNodeVm } from '../world/api.ts'
 import type { ArrayVolume } from '../world/array.ts'
 import { disksOf, resourceName as vmName } from '../world/volumes.ts'
 import type { SimNode, World } from '../world/world.ts'
@@ -35,25 +38,31 @@ const DEFAULT_TOLERATIONS = tolerating(['not-ready', 'unreachable'], { toleratio
 /** Kubernetes' own eviction is modelled for the VMs on DRBD only. */
 const ARRAY_TOLERATIONS = tolerating(['not-ready', 'unreachable', 'out-of-service'])
 
-/** Each pod has its own instance, which exists before the pod is bound. */
-const instanceUid = ({ api }: World, vm: number): string => `vmi${vm}-${(api.pods[vm] ?? 0) + (api.placement[vm] === undefined ? 1 : 0)}`
+/** Each pod has its own instance, which exists before the pod is bound. A Manual VM keeps its failed one until it is started. */
+const instanceUid = ({ api }: World, vm: number): string =>
+  `vmi${vm}-${(api.pods[vm] ?? 0) + (api.placement[vm] === undefined && !api.failedOn.has(vm) ? 1 : 0)}`
 export const podUid = (world: World, vm: number): string => `pod of ${instanceUid(world, vm)}`
 export const launcherName = (vm: number): string => `launcher-${vmName(vm)}`
+export const inUseNames = (world: World, vm: number): readonly string[] =>
+  disksOf(world, vm).map(({ name }) => inUseName({ driver: DRBD_DRIVER, handle: name }))
 const arrayPodUid = ({ name, pod }: ArrayVolume): string => `${name}-${pod}`
 
 const nodeVersion = ({ api }: World, { index, boot, unreadySinceMs }: SimNode): string =>
   `${api.nodeVersions[index] ?? 0} ${boot} ${unreadySinceMs === Infinity}`
 
 export function nodeObject(world: World, node: SimNode): ApiObject {
-  const { api } = world
-  const { index, name, boot } = node
+  const { api, array } = world
+  const { index, name } = node
+  const boot = array?.reportedBoots[index] ?? node.boot
   const fence = api.taints.get(index)
-  const metadata = { name, uid: name, resourceVersion: nodeVersion(world, node), annotations: api.annotations.get(index) }
+  const identity = array && { [AGENT_ANNOTATION]: JSON.stringify({ permittedIn: array.permittedIn[index] }) }
+  const annotations = { ...api.annotations.get(index), ...identity }
+  const metadata = { name, uid: name, resourceVersion: nodeVersion(world, node), annotations }
   const ready = { type: 'Ready', status: node.unreadySinceMs === Infinity ? 'True' : 'Unknown' }
   return {
     metadata,
     spec: { taints: [...(fence === undefined ? [] : [fencedTaint(fence)]), ...(api.outOfService.has(index) ? [outOfServiceTaint] : [])] },
-    status: { nodeInfo: { bootID: `${name}-boot${boot}` }, conditions: [ready] },
+    status: { nodeInfo: { bootID: `${name}-boot${boot}` }, conditions: [ready], volumesInUse: api.volumesInUse[index] },
   }
 }
 
@@ -94,6 +103,7 @@ function pods(world: World): readonly ApiObject[] {
       ...named(volume.name, arrayPodUid(volume)),
       ...ownedBy('StatefulSet', volume.name),
       ...deletedIf(volume.isTerminating),
+      deletionGracePeriodSeconds: volume.graceSeconds,
     }
     return { metadata, spec: { nodeName, tolerations: ARRAY_TOLERATIONS, volumes: claims([volume.name]) }, status }
   })
@@ -104,6 +114,8 @@ const podsVersion = ({ api, array }: World): string =>
   [
     api.placement,
     api.pods,
+    [...api.failedOn.keys()],
+    api.attachedTo.join(';'),
     api.tolerations.size,
     api.terminating.size,
     array?.volumes.map((one) => [one.node, one.pod, one.isTerminating]),
@@ -111,20 +123,34 @@ const podsVersion = ({ api, array }: World): string =>
 
 function instances(world: World): readonly ApiObject[] {
   return world.vms.map(({ vm, disks }) => {
-    const nodeName = world.nodes[world.api.placement[vm] ?? -1]?.name
+    const index = world.api.placement[vm]
+    const nodeName = isAttachable(world, vm, index) ? world.nodes[index ?? -1]?.name : undefined
+    const failedOn = world.nodes[world.api.failedOn.get(vm) ?? -1]?.name
+    const notRunning = failedOn ? { phase: 'Failed', nodeName: failedOn } : { phase: 'Scheduling' }
     return {
       metadata: { ...named(vmName(vm), instanceUid(world, vm)), ...ownedBy('VirtualMachine', vmName(vm)) },
       spec: { volumes: claims(disks.map(({ name }) => name)) },
-      status: nodeName ? { phase: 'Running', nodeName, conditions: [{ type: 'Ready', status: 'True' }] } : { phase: 'Scheduling' },
+      status: nodeName ? { phase: 'Running', nodeName, conditions: [{ type: 'Ready', status: 'True' }] } : notRunning,
     }
   })
 }
 
-const persistentVolume = (name: string, driver: string, accessMode: string): ApiObject => ({
+const persistentVolume = (name: string, driver: string, isShared: boolean): ApiObject => ({
   metadata: named(name),
-  spec: { claimRef: named(name), accessModes: [accessMode], csi: { driver, volumeHandle: name } },
+  spec: { claimRef: named(name), accessModes: [isShared ? 'ReadWriteMany' : 'ReadWriteOnce'], csi: { driver, volumeHandle: name } },
   status: { phase: 'Bound' },
 })
+
+function attachments(world: World): readonly ApiObject[] {
+  const attachment = (attacher: string, name: string, node: number): ApiObject => ({
+    metadata: named(`${name} ${node}`),
+    spec: { attacher, nodeName: world.nodes[node]?.name, source: { persistentVolumeName: name } },
+  })
+  return [
+    ...world.volumes.flatMap(({ name, vm }) => world.api.attachedTo[vm]?.map((node) => attachment(DRBD_DRIVER, name, node)) ?? []),
+    ...(world.array?.mounts ?? []).map(({ volume, node }) => attachment(ARRAY_DRIVER, volume.name, node)),
+  ]
+}
 
 /** By the plural name in the path. Every other kind has no objects. */
 export const KINDS: Readonly<Record<string, Kind | undefined>> = {
@@ -135,20 +161,19 @@ export const KINDS: Readonly<Record<string, Kind | undefined>> = {
   pods: { list: pods, version: podsVersion },
   leases: { list: leases },
   fences: { list: ({ api }) => [...api.fences.values()] as ApiObject[] },
-  virtualmachines: { list: ({ vms }) => vms.map(({ vm }) => ({ metadata: named(vmName(vm)), spec: { runStrategy: 'Always' } })) },
+  virtualmachines: {
+    list: (world) =>
+      world.vms.map(({ vm }) => ({ metadata: named(vmName(vm)), spec: { runStrategy: isManual(world, vm) ? 'Manual' : 'Always' } })),
+  },
   virtualmachineinstances: { list: instances, version: podsVersion },
   persistentvolumes: {
-    list: ({ volumes, array }) => [
-      ...volumes.map(({ name }) => persistentVolume(name, DRBD_DRIVER, 'ReadWriteMany')),
-      ...(array?.volumes ?? []).map(({ name, isOfVm }) => persistentVolume(name, ARRAY_DRIVER, isOfVm ? 'ReadWriteMany' : 'ReadWriteOnce')),
+    list: (world) => [
+      ...world.volumes.map(({ name, vm }) => persistentVolume(name, DRBD_DRIVER, !isSingleNodeVm(world, vm))),
+      ...(world.array?.volumes ?? []).map(({ name, isOfVm }) => persistentVolume(name, ARRAY_DRIVER, isOfVm)),
     ],
   },
   volumeattachments: {
-    list: ({ array, nodes }) =>
-      (array?.mounts ?? []).map(({ volume: { name }, node }) => ({
-        metadata: named(`${name} ${node}`),
-        spec: { attacher: ARRAY_DRIVER, nodeName: nodes[node]?.name, source: { persistentVolumeName: name } },
-      })),
-    version: ({ array }) => array?.mounts.map(({ volume, node }) => `${volume.name} ${node}`).join() ?? '',
+    list: attachments,
+    version: ({ api, array }) => [...api.attachedTo, array?.mounts.map(({ volume, node }) => `${volume.name} ${node}`)].join(';'),
   },
 }

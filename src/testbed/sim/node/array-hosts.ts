@@ -1,9 +1,11 @@
 /** What kernels, kubelets, the scheduler and leaders do in a world with an array. */
+import { identityOf } from '../../../app/agent/genesis/introduce.ts'
 import { wantsFence } from '../../../consensus/protocol/consent.ts'
 import { hasPermit } from '../../../consensus/protocol/running.ts'
-import { checkKernelProofs, landWrite, runsRelease } from '../observer/array.ts'
+import { checkHeldMounts, checkKernelProofs, landWrite, runsRelease } from '../observer/array.ts'
 import { violate } from '../observer/violations.ts'
 import { isFencedInTruth } from '../observer/writers.ts'
+import { noteNodeWritten } from '../world/api.ts'
 import type { ArrayMount, ArrayVolume, SimArray } from '../world/array.ts'
 import { isAwake, reachesApi } from '../world/links.ts'
 import type { SimNode, World } from '../world/world.ts'
@@ -28,6 +30,7 @@ export function startArrayHosts(world: World): void {
     for (const node of nodes) {
       checkKernelProofs(world, array, node)
       if (!isAwake(world, node)) continue
+      if (reachesApi(world, node)) reportBoot(world, array, node)
       for (const mount of array.mounts) if (mount.node === node.index) turnMount(world, array, node, mount)
       lookAtVolumes(world, array, node)
     }
@@ -36,6 +39,15 @@ export function startArrayHosts(world: World): void {
     world.timeline.in(TURN_MS, turn)
   }
   world.timeline.in(TURN_MS, turn)
+}
+
+/** A kubelet reports its boot before it mounts anything. */
+function reportBoot(world: World, { reportedBoots, permittedIn }: SimArray, { index, boot, state }: SimNode): void {
+  const permitted = (state && identityOf(state, '').permittedIn) ?? permittedIn[index] ?? ''
+  if (reportedBoots[index] === boot && permittedIn[index] === permitted) return
+  reportedBoots[index] = boot
+  permittedIn[index] = permitted
+  noteNodeWritten(world, index)
 }
 
 function turnMount(world: World, array: SimArray, node: SimNode, mount: ArrayMount): void {
@@ -62,6 +74,7 @@ export function replacePod(volume: ArrayVolume): void {
   volume.pod += 1
   volume.node = undefined
   volume.isTerminating = false
+  volume.graceSeconds = undefined
 }
 
 function turnPod(world: World, array: SimArray, volume: ArrayVolume): void {
@@ -83,6 +96,7 @@ function turnPod(world: World, array: SimArray, volume: ArrayVolume): void {
   ]
   world.count('array mounts')
   world.note(`${node.name} mounts ${volume.name}`)
+  checkHeldMounts(world, node, mounts)
 }
 
 /** As in client-go: a leader acts for two thirds of its Lease after its last renewal. Containment does not stop it. */

@@ -1,18 +1,19 @@
 /** The API server as a simulated agent sees it. Preconditions come from the request, so the shipped code must send them. */
 import { fencedEpoch, isOutOfService } from '../../../domain/failover/fence/taints.ts'
-import type { CallOptions, JsonPatchOperation, KubeClient, ListOptions } from '../../../lib/kubernetes/client.ts'
+import type { CallOptions, DeleteOptions, JsonPatchOperation, KubeClient, ListOptions } from '../../../lib/kubernetes/client.ts'
 import { KubeError, type KubeErrorCode } from '../../../lib/kubernetes/errors.ts'
 import type { Taint } from '../../../lib/kubernetes/node.ts'
 import type { Toleration } from '../../../lib/kubernetes/pod.ts'
-import { at, listAt, mapAt, textAt } from '../../../lib/kubernetes/reading.ts'
+import { at, listAt, mapAt, textAt, texts } from '../../../lib/kubernetes/reading.ts'
 import type { Collection, CollectionOptions, WatchingClient } from '../../../lib/kubernetes/watch.ts'
 import { mergePatch } from '../../stand-ins/apiserver/patch.ts'
 import { excuseWrites, runsRelease } from '../observer/array.ts'
 import { checkOrdered } from '../observer/kills.ts'
 import { checkDeclaredStopped } from '../observer/writers.ts'
 import type { Moment } from '../schedule/schedule.ts'
-import { callTimeoutMs, noteNodeWritten } from '../world/api.ts'
+import { callTimeoutMs, noteNodeWritten, removePod, setVolumesInUse } from '../world/api.ts'
 import { isApiServing, reachesApi } from '../world/links.ts'
+import { vmOfResource } from '../world/volumes.ts'
 import type { SimNode, World } from '../world/world.ts'
 import { type AgentProcess, ignore, isoTimeOf } from './adapters.ts'
 import { type ApiObject, KINDS, launcherName, nodeObject } from './api-objects.ts'
@@ -22,6 +23,9 @@ import { whenAwake } from './process.ts'
 const CALL_MS = 5
 
 type Answer = object | KubeErrorCode
+
+/** virt-api's refusal of a start. */
+const ALREADY_RUNNING = 'VM is already running'
 
 interface Target {
   readonly kind: string
@@ -81,6 +85,13 @@ function storeNode(world: World, by: SimNode, node: SimNode, object: unknown): A
     world.note(`${by.name} sets ${name} out of service`)
     checkDeclaredStopped(world, index)
   }
+  const inUse = texts(listAt(object, 'status', 'volumesInUse'))
+  for (const volume of api.volumesInUse[index] ?? []) {
+    if (inUse.includes(volume)) continue
+    world.count('volumes released')
+    world.note(`${by.name} releases ${volume} on ${name}`)
+  }
+  setVolumesInUse(world, index, inUse)
   api.annotations.set(index, mapAt(object, 'metadata', 'annotations'))
   noteNodeWritten(world, index)
   return nodeObject(world, node)
@@ -110,7 +121,15 @@ function patchJson(world: World, target: Target, operations: readonly JsonPatchO
   return object
 }
 
-function deletePod(world: World, by: SimNode, target: Target, uid: string): Answer {
+function startVm(world: World, by: SimNode, { name = '' }: Target): Answer {
+  if (!world.api.failedOn.delete(vmOfResource(name))) return 'conflict'
+  world.count('manual starts')
+  world.note(`${by.name} starts ${name}`)
+  return {}
+}
+
+function deletePod(world: World, by: SimNode, target: Target, { uid, gracePeriodSeconds }: DeleteOptions): Answer {
+  if (world.timeline.nowMs < world.api.refusesDeletesUntilMs) return 'forbidden'
   const pod = find(world, target)
   if (!pod) return 'not-found'
   if (uid !== '' && uid !== pod.metadata.uid) return 'conflict'
@@ -118,6 +137,13 @@ function deletePod(world: World, by: SimNode, target: Target, uid: string): Answ
   const from = textAt(pod, 'spec', 'nodeName')
   const volume = world.array?.volumes.find(({ name }) => name === target.name)
   const holder = world.nodeByName.get(from)
+  if (volume && gracePeriodSeconds !== 0) {
+    volume.isTerminating = true
+    volume.graceSeconds = gracePeriodSeconds
+    world.count('graceful deletes')
+    world.note(`${by.name} leaves the pod of ${volume.name} to the kubelet of ${from}`)
+    return {}
+  }
   if (volume && holder) {
     if (runsRelease(by) && world.array?.releasedBoot.get(holder.index) === holder.boot) excuseWrites(world, holder, 'releasedAgents')
     replacePod(volume)
@@ -126,7 +152,7 @@ function deletePod(world: World, by: SimNode, target: Target, uid: string): Answ
     return {}
   }
   const vm = world.vms.findIndex((one) => launcherName(one.vm) === target.name)
-  world.api.placement[vm] = undefined
+  removePod(world, vm)
   world.ordered.add(vm)
   world.count('failovers')
   world.note(`${by.name} deletes the pod of vm${vm} on ${from}`)
@@ -175,7 +201,8 @@ export interface SimulatedClient extends WatchingClient {
 export function simulatedClient({ world, node, isAlive, nowMs, after }: AgentProcess): SimulatedClient {
   const watches = new Set<Pick<SimulatedWatch<unknown>, 'update'>>()
   const updateWatches = (): void => {
-    if (watches.size > 0 && reachesApi(world, node)) for (const watch of watches) watch.update(world)
+    if (watches.size === 0 || world.timeline.nowMs < world.api.watchesHangUntilMs) return
+    if (reachesApi(world, node)) for (const watch of watches) watch.update(world)
   }
 
   /** The agent may stall or crash between its check and the call. A request that has left takes effect even if its sender dies. */
@@ -185,8 +212,9 @@ export function simulatedClient({ world, node, isAlive, nowMs, after }: AgentPro
         whenAwake(world, node, () => {
           if (!isAlive()) return
           world.timeline.awaitPromises()
-          if (typeof answer !== 'string') resolve(answer as never)
-          else reject(new KubeError(answer, `${method} ${path}: ${answer}`, { method, path, status: 0, reason: answer }))
+          if (typeof answer !== 'string') return resolve(answer as never)
+          const text = answer === 'conflict' && path.endsWith('/start') ? ALREADY_RUNNING : answer
+          reject(new KubeError(answer, `${method} ${path}: ${text}`, { method, path, status: 0, reason: answer }))
         })
       if (options?.signal?.aborted === true) return reply('aborted')
       if (options?.may?.() === false) return reply('unavailable')
@@ -218,8 +246,8 @@ export function simulatedClient({ world, node, isAlive, nowMs, after }: AgentPro
     patchMerge,
     patchStrategic: patchMerge,
     patchJson: (path, operations, options) => call('PATCH', path, options, (target) => patchJson(world, target, operations)),
-    putSubresource: (path, _, options) => call('PUT', path, options, () => ({})),
-    delete: (path, options) => call('DELETE', path, options, (target) => deletePod(world, node, target, options.uid), 'ordering'),
+    putSubresource: (path, _, options) => call('PUT', path, options, (target) => startVm(world, node, target)),
+    delete: (path, options) => call('DELETE', path, options, (target) => deletePod(world, node, target, options), 'ordering'),
     watch: (options) => {
       void after(CALL_MS, ignore).then(updateWatches)
       return new SimulatedWatch(options, watches)

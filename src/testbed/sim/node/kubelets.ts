@@ -1,22 +1,24 @@
-/** Kubernetes itself: the scheduler that binds pending pods, and the kubelets that start and end copies. */
+/** Kubernetes itself: the scheduler that binds pending pods, the attachment of disks, and the kubelets that start and end copies. */
 import { checkNoWriterLeft, checkStart, checkWriters } from '../observer/writers.ts'
-import { bindPod } from '../world/api.ts'
+import { bindPod, isAttachable, isSingleNodeVm, setVolumesInUse } from '../world/api.ts'
 import { liveCopy, newCopy } from '../world/copies.ts'
 import { isApiServing, isAwake, placementSeenBy, reachesApi } from '../world/links.ts'
 import { attachUser, detachUser } from '../world/mesh-changes.ts'
 import { mayOpenMesh, openMesh } from '../world/mesh.ts'
 import { findPlace, leastLoaded } from '../world/volumes.ts'
 import type { SimNode, SimVm, World } from '../world/world.ts'
-import { podUid } from './api-objects.ts'
+import { inUseNames, podUid } from './api-objects.ts'
 import { kill } from './workloads.ts'
 
 const KUBELET_TURN_MS = 500
 
 export function startKubelets(world: World): void {
+  attachDisks(world)
   for (const machine of world.vms) startCopy(world, machine, machine.home)
   const turn = (): void => {
     schedulePods(world)
     evictPods(world)
+    attachDisks(world)
     for (const node of world.nodes)
       if (hasKubelet(world, node)) syncKubelet(world, node, world.api.placement)
       else if (world.datastore) syncByOldApi(world, node)
@@ -36,9 +38,31 @@ function schedulePods(world: World): void {
     return node !== undefined && hasKubelet(world, node) && !world.api.taints.has(index)
   }
   for (const { vm, disks } of world.vms) {
-    if (world.api.placement[vm] !== undefined) continue
+    if (world.api.placement[vm] !== undefined || world.api.failedOn.has(vm)) continue
     const place = world.options.storage?.isSpread === true ? leastLoaded(world, isUsable) : disks[0] && findPlace(disks[0], isUsable)
     if (place !== undefined) bindPod(world, vm, place)
+  }
+}
+
+/** Kubernetes detaches a disk that no pod on its node names, once the Node no longer lists it as in use or is out of service. */
+function attachDisks(world: World): void {
+  const { api, nodes, vms, options } = world
+  if (!options.singleNodeVms || !isApiServing(world)) return
+  for (const node of nodes) {
+    if (!hasKubelet(world, node)) continue
+    const used = vms.filter(({ vm }) => api.placement[vm] === node.index || liveCopy(world, vm, node.index))
+    setVolumesInUse(
+      world,
+      node.index,
+      used.flatMap(({ vm }) => inUseNames(world, vm)),
+    )
+  }
+  for (const { vm } of vms) {
+    const place = api.placement[vm]
+    const isInUse = (index: number): boolean => inUseNames(world, vm).some((name) => api.volumesInUse[index]?.includes(name))
+    const left = (api.attachedTo[vm] ?? []).filter((index) => index === place || (isInUse(index) && !api.outOfService.has(index)))
+    const mayAttach = place !== undefined && !left.includes(place) && (left.length === 0 || !isSingleNodeVm(world, vm))
+    api.attachedTo[vm] = mayAttach ? [...left, place] : left
   }
 }
 
@@ -68,6 +92,7 @@ function evictPods(world: World): void {
     if (hasKubelet(world, node) && copy) kill(world, copy, 'evicted')
     checkNoWriterLeft(world, vm)
     world.note(`Kubernetes ends the pod of vm${vm} on ${node.name}`)
+    // After an eviction, the owner of a Manual VM starts it again.
     api.placement[vm] = undefined
   }
 }
@@ -96,6 +121,7 @@ function syncKubelet(world: World, node: SimNode, placement: readonly (number | 
 function startCopy(world: World, { vm, disks }: SimVm, index: number): void {
   const node = world.nodes[index]
   if (!node || node.guard === 'kill' || world.array?.sleepingBoot.get(index) === node.boot) return
+  if (!isAttachable(world, vm, index)) return
   for (const disk of disks) attachUser(disk, index)
   if (!disks.every((disk) => mayOpenMesh(disk, index))) return
   world.strike('starting', node)

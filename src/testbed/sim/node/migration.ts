@@ -1,5 +1,5 @@
 /** Live migration of a virtual machine. */
-import { bindPod } from '../world/api.ts'
+import { bindPod, isSingleNodeVm } from '../world/api.ts'
 import { isWriting, liveCopy, newCopy } from '../world/copies.ts'
 import { reachesApi, storagePasses } from '../world/links.ts'
 import { attachUser } from '../world/mesh-changes.ts'
@@ -14,6 +14,7 @@ const OPEN_RETRY_MS = 500
 
 /** The migration is aborted if either node, the link or the API server fails. */
 export function migrate(world: World, vm: number, to: SimNode | undefined): void {
+  if (isSingleNodeVm(world, vm)) return
   const disks = disksOf(world, vm)
   const source = world.nodes[world.api.placement[vm] ?? -1]
   const target = to ?? (source && disks[0] && world.nodes[migrationTarget(disks[0], source.index) ?? -1])

@@ -24,6 +24,15 @@ export function landWrite(world: World, mount: ArrayMount): void {
   mount.hasLanded = true
 }
 
+/** A mount writes even if its pod is held. So a ReadWriteOnce volume may not move while a node has it mounted in a boot without a permit. */
+export function checkHeldMounts(world: World, next: SimNode, earlier: readonly ArrayMount[]): void {
+  for (const { volume, node, writer } of earlier) {
+    const holder = world.nodes[node]
+    if (!volume.isOfVm && writer === 0 && holder?.state && holder.state.durable.bootId !== holder.state.self.bootId)
+      violate(world, 'P1 single writer', `${next.name} mounts ${volume.name}, which ${holder.name} has mounted since its reboot`)
+  }
+}
+
 export function excuseWrites(world: World, holder: SimNode, limit: Exception): void {
   for (const { volume, writer } of dirtyMountsOn(world.array, holder))
     if (volume.excusedWriter < writer) {

@@ -17,7 +17,7 @@ const list = (names: readonly string[]): string => (names.length > 0 ? names.joi
 function unmet(
   world: World,
   file: ScenarioFile,
-  { fenced, run, down, sameCopies, witnessVotes, observing }: Expectation,
+  { fenced, run, down, runOnArray, sameCopies, witnessVotes, observing }: Expectation,
 ): readonly string[] {
   const latest = world.observer.latest ?? world.genesis
   const wrong: string[] = []
@@ -37,6 +37,7 @@ function unmet(
     if (!isDown && (running.length !== 1 || !running.every((node) => allowed.includes(node))))
       wrong.push(`vm${vm} writes on ${list(running)}, but must write on one of ${list(allowed)}`)
   }
+  if (runOnArray) wrong.push(...unmetOnArray(world, nodesOf(file, runOnArray)))
   if (sameCopies && !(world.copies.length === world.vms.length && world.copies.every(isLive)))
     wrong.push('a VM was ended, moved or started again')
   if (witnessVotes !== undefined && latest.witness?.isVoting !== witnessVotes)
@@ -45,6 +46,15 @@ function unmet(
   if (observing && isObserving.toSorted().join() !== nodesOf(file, observing).toSorted().join())
     wrong.push(`without a vote: ${list(nodesOf(file, observing))} expected, ${list(isObserving)} seen`)
   return wrong.map((text) => `at ${expectationTime(world)} s: ${text}`)
+}
+
+function unmetOnArray({ array, nodes }: World, allowed: readonly string[]): readonly string[] {
+  return (array?.volumes ?? []).flatMap((volume) => {
+    const writing = array?.mounts.filter((mount) => mount.volume === volume && mount.isAlive && mount.writer > 0) ?? []
+    const running = writing.flatMap(({ node }) => (nodes[node]?.guard === 'none' ? [nodes[node].name] : []))
+    const isMet = running.length === Math.min(1, allowed.length) && running.every((node) => allowed.includes(node))
+    return isMet ? [] : [`${volume.name} is written on ${list(running)}; allowed: ${list(allowed)}`]
+  })
 }
 
 const expectationTime = (world: World): string => (world.timeline.nowMs / 1000).toFixed(0)

@@ -57,12 +57,21 @@ const moments: readonly (readonly [Moment, number])[] = [
 ]
 
 export function generate(seed: number, profile: Profile): Schedule {
-  if (profile === 'array') return withArray(generate(seed, 'steady'))
+  if (profile === 'array') return withKindsOfVms(withArray(generate(seed, 'steady')))
   if (profile === 'steady') return draw(seed, 'hostile', true)
   if (profile === 'linstor') return draw(seed, 'hostile', false, linstorWorldOf)
   const datastore = datastoreOf(seed)
   const schedule = draw(seed, profile, datastore !== undefined)
-  return datastore ? withDatastore(schedule, datastore) : schedule
+  if (datastore) return withDatastore(schedule, datastore)
+  return seed > LAST_WITHOUT && seed % 3 === 0 ? withKindsOfVms(schedule) : schedule
+}
+
+/** Makes some VMs Manual, and some disks ReadWriteOnce. The draws have their own random stream. */
+function withKindsOfVms(schedule: Schedule): Schedule {
+  const { options } = schedule
+  const random = randomFrom(Math.imul(options.seed, 198_491_317) + 61)
+  const someVms = (): readonly number[] => Array.from({ length: options.vms }, (_, vm) => vm).filter(() => random.chance(0.5))
+  return { ...schedule, options: { ...options, manualVms: someVms(), singleNodeVms: someVms() } }
 }
 
 /** @param isSteady members, versions and the two replicas of each volume stay as they are. */

@@ -15,6 +15,10 @@ export interface WorldOptions {
   /** Heartbeat paths between nodes, 1 or 2; storage uses the last one. */
   readonly paths: number
   readonly vms: number
+  /** The VMs with `runStrategy: Manual`. The others have `Always`. */
+  readonly manualVms?: readonly number[] | undefined
+  /** The VMs whose disks are ReadWriteOnce, so that they cannot migrate. If it is absent, DRBD volumes have no attachments. */
+  readonly singleNodeVms?: readonly number[] | undefined
   /** DRBD with `fencing resource-and-stonith`. */
   readonly isFreezeMode: boolean
   readonly timings: Timings
@@ -150,6 +154,12 @@ export type Fault =
   | { readonly kind: 'stuck'; readonly target: string; readonly forMs: number }
   | { readonly kind: 'witness'; readonly how: 'down' | 'up' | 'slow' | 'quick' | 'restore' | 'restore-earlier' | 'empty' }
   | { readonly kind: 'api'; readonly how: 'down' | 'up' | 'slow' | 'quick' | 'rollback' }
+  /** The API server refuses the agents' deletes, as a webhook may. */
+  | { readonly kind: 'refuse-deletes'; readonly forMs: number }
+  /** Open watches deliver nothing, and calls still work. */
+  | { readonly kind: 'hang-watches'; readonly forMs: number }
+  /** An operator deletes the pod of a VM by force. */
+  | { readonly kind: 'force-delete'; readonly vm: number }
   /** With `isChecked`, the request waits until the shipped checks allow it. Otherwise it is forced. */
   | { readonly kind: 'unfence'; readonly target: string; readonly isChecked?: boolean | undefined }
   | { readonly kind: 'confirm-dead'; readonly target: string }

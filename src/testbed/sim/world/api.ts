@@ -22,6 +22,26 @@ export function bindPod(world: World, vm: number, index: number): void {
   world.api.pods[vm] = (world.api.pods[vm] ?? 0) + 1
 }
 
+export const isManual = ({ options }: World, vm: number): boolean => options.manualVms?.includes(vm) === true
+export const isSingleNodeVm = ({ options }: World, vm: number): boolean => options.singleNodeVms?.includes(vm) === true
+
+export const isAttachable = (world: World, vm: number, index: number | undefined): boolean =>
+  !isSingleNodeVm(world, vm) || world.api.attachedTo[vm]?.includes(index ?? -1) === true
+
+/** KubeVirt replaces the pod at once, unless the VM is Manual. */
+export function removePod(world: World, vm: number): void {
+  const { placement, failedOn } = world.api
+  const index = placement[vm]
+  placement[vm] = undefined
+  if (index !== undefined && isManual(world, vm)) failedOn.set(vm, index)
+}
+
+export function setVolumesInUse(world: World, index: number, names: readonly string[]): void {
+  if (names.join() === (world.api.volumesInUse[index] ?? []).join()) return
+  world.api.volumesInUse[index] = names
+  noteNodeWritten(world, index)
+}
+
 export function noteNodeWritten(world: World, index: number): void {
   world.api.nodeVersions[index] = (world.api.nodeVersions[index] ?? 0) + 1
 }

@@ -14,6 +14,8 @@ export interface ArrayVolume {
   /** Counts its pods. */
   pod: number
   isTerminating: boolean
+  /** The grace period of an agent's delete. */
+  graceSeconds?: number | undefined
   /** Counts the mounts that were written to. */
   writers: number
   /** The writer whose data reached the array last. */
@@ -40,6 +42,9 @@ export interface SimArray {
   /** By node index. */
   readonly pathLostUntilMs: number[]
   readonly containedAtMs: number[]
+  /** By node index: the boot that its kubelet has reported, and the last one with a permit that its agent has stated. */
+  readonly reportedBoots: number[]
+  readonly permittedIn: string[]
   /** The boot in which a node is asleep, or has only just woken. */
   readonly sleepingBoot: Map<number, number>
   /** The boot in which a node ran a released agent, until a majority has heard its successor. */
@@ -67,6 +72,8 @@ export const createArray = ({ array, seed }: WorldOptions, names: readonly strin
     mounts: [],
     pathLostUntilMs: [],
     containedAtMs: [],
+    reportedBoots: names.map(() => 1),
+    permittedIn: [],
     sleepingBoot: new Map(),
     releasedBoot: new Map(),
     upgraded: new Set(),

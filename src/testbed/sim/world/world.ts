@@ -154,12 +154,20 @@ export interface SimApi {
   isUp: boolean
   /** Each write may take as long as a call may. */
   isSlow: boolean
+  refusesDeletesUntilMs: number
+  watchesHangUntilMs: number
   /** By node index. */
   readonly nodeVersions: number[]
   /** By VM: how many pods it has had, this one included. */
   readonly pods: number[]
   /** By VM: the index of the node its pod is bound to, undefined: pending. */
   placement: (number | undefined)[]
+  /** Manual VMs that have lost their pod and wait for a start, each with the node of its failed instance. */
+  readonly failedOn: Map<number, number>
+  /** By VM: the nodes to which its disks are attached. */
+  readonly attachedTo: (readonly number[])[]
+  /** Each Node's `status.volumesInUse`, by node index. */
+  readonly volumesInUse: (readonly string[])[]
   /** Fenced taint by node index: the epoch. */
   readonly taints: Map<number, number>
   readonly outOfService: Set<number>
