@@ -117,6 +117,6 @@ test('shows a silent node as silent, although it still has a vote', () => {
 test('prints no epoch, permit, proof or command while a failover needs no operator', () => {
   const status = watched({ membership: fencing(first, 'b1', 'b2'), silentMs: { b1: 9_000, b2: 9_000 } })
   expect(status.overview.answer).toBe('wait')
-  expect(statusText(status, true)).toContain('nothing proves yet')
+  expect(statusText(status, true)).toContain('not yet known to have stopped')
   expect(statusText(status, false)).not.toMatch(/epoch|permit|proves|confirm-dead/)
 })

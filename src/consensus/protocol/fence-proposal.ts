@@ -93,14 +93,13 @@ export const halfChosenSinceMs = ({ durable, epoch }: State): number =>
  * progress is possible.
  */
 function whyStuck(state: State, nowMs: number): string | undefined {
-  const { epoch, timings, durable } = state
-  const now = durable.membership?.epoch ?? 0
+  const { epoch, timings } = state
   // A slow disk is about to answer.
   if (nowMs - state.process.slowSaveAtMs < timings.detectMs) return undefined
   if (!epoch.isInstalled && nowMs - epoch.learnedAtMs >= timings.detectMs)
-    return `too few are known to have learned epoch ${now}, and none may follow it before`
+    return 'too few nodes are known to have the last change of the membership, which must come first'
   return nowMs - halfChosenSinceMs(state) >= timeoutFactor(state) * timings.lingerMs + maxFenceMs(timings)
-    ? `epoch ${now + 1} was begun with them, and can be neither chosen nor ruled out without them`
+    ? 'a change of the membership was begun with them, and can be neither completed nor ruled out without them'
     : undefined
 }
 

@@ -113,7 +113,7 @@ describe('a room that was lost before a majority learned the last fence', () => 
     const lines = ticking(stuck(), LATER + 100, LATER + 5_000).flatMap((effect) => (effect.kind === 'note' ? [effect.text] : []))
     expect(lines).toContainEqual(
       expect.stringMatching(
-        /^a1, a2 silent, but too few are known to have learned epoch 0, .*: roomfence confirm-dead --node a1,a2 --by NAME$/,
+        /^a1, a2 silent, but too few nodes are known to have the last change of the membership, .*: roomfence confirm-dead --node a1,a2 --by NAME$/,
       ),
     )
   })

@@ -45,10 +45,10 @@ describe('the reason for a missing permit', () => {
     made.give({ kind: 'tick' }, NOW_MS)
     made.state.process.witness.register = { incarnation: 'w0', version: 1, membership: first, accepted: null }
     expect(permitWait(made.state, NOW_MS)).toMatchObject({
-      reason: expect.stringContaining('the witness, which missed the last epoch'),
+      reason: expect.stringContaining('the witness, which is out of date'),
       next: expect.stringContaining('bring back one more node'),
     })
     made.hear('a2', heartbeat(fencing(first, 'b1')), NOW_MS)
-    expect(permitWait(made.state, NOW_MS)?.reason).not.toContain('missed')
+    expect(permitWait(made.state, NOW_MS)?.reason).not.toContain('out of date')
   })
 })

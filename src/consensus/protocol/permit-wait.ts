@@ -28,7 +28,7 @@ export function permitWait(state: State, nowMs: number): PermitWait | undefined 
   if (passing && (isAcked(state, nowMs) || !hasListened(state, nowMs))) return { ...passing, isForOperator: false }
   const reason = isWaitingForRooms(state, nowMs)
     ? `it booted and has not heard ${unheardRooms(state, membership).join(', ')}, which may go on by itself`
-    : `too few votes ack it; missing are ${missingVoters(state, membership, nowMs).join(', ')}`
+    : `it has too few votes; missing are ${missingVoters(state, membership, nowMs).join(', ')}`
   return { ...aboutSilentNodes(state, membership, reason, nowMs), isForOperator: true }
 }
 
@@ -37,7 +37,7 @@ const hasListened = ({ epoch, timings }: State, nowMs: number): boolean => nowMs
 function whyUnfit({ self, process, epoch, formats, disk, timings }: State, membership: Membership, nowMs: number): Advice | undefined {
   if (process.broken) return { reason: 'an error of roomfence itself, see the log', next: 'restart this agent, and report the line' }
   if (epoch.hasConflict)
-    return { reason: 'two memberships of one epoch exist', next: 'decide whose data stays, see "Two memberships" in docs/runbook.md' }
+    return { reason: 'two memberships conflict', next: 'decide whose data stays, see "Two memberships" in docs/runbook.md' }
   if (!epoch.isUnderstood) return whyNotUnderstood(membership, formats)
   if (nowMs - (disk.waitingAfter?.sinceMs ?? nowMs) > 2 * timings.heartbeatMs)
     return {
@@ -54,13 +54,13 @@ function whyUnfit({ self, process, epoch, formats, disk, timings }: State, membe
 function whyNotYet(state: State): Advice | undefined {
   if (mustKill(state)) return { reason: 'it was fenced meanwhile, and has not killed for that yet', next: 'wait: it kills by itself' }
   if (isInQuarantine(state)) return { reason: 'it was un-fenced and is in quarantine', next: 'wait: that ends by itself in a minute' }
-  if (hasConsented(state)) return { reason: 'it consented to its fence', next: 'wait for the fence, or for an epoch without it' }
+  if (hasConsented(state)) return { reason: 'it consented to its fence', next: 'wait: it is either fenced or runs again' }
   return undefined
 }
 
 function fencedWait(state: State, membership: Membership, nowMs: number): PermitWait {
   const { self, epoch, process } = state
-  const reason = `it is fenced since epoch ${epoch.own?.lastFence}`
+  const reason = `it is fenced (fence-${epoch.own?.lastFence})`
   const other = coordinator(state, nowMs)
   if (other === undefined && hasListened(state, nowMs))
     return {
@@ -118,7 +118,7 @@ function missingVoters(state: State, membership: Membership, nowMs: number): rea
 
 function witnessMissing(state: State, { witness }: Membership, nowMs: number): string | undefined {
   if (witness?.isVoting !== true || (state.epoch.grants.get(witnessVoter(witness.incarnation)) ?? -Infinity) > nowMs) return undefined
-  if (isWitnessUntaught(state)) return 'the witness, which missed the last epoch, and too few nodes are here to write it there'
+  if (isWitnessUntaught(state)) return 'the witness, which is out of date, and too few nodes are here to update it'
   const { failure } = state.process.witness
   return isWitnessInReach(state, nowMs) ? 'the witness' : `the witness (${failure ?? 'no answer'})`
 }

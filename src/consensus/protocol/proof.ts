@@ -193,7 +193,7 @@ interface TimedProofBasis {
 function lastAckOf(state: State, node: NodeId, lastFence: number, scope: ProofScope): TimedProofBasis | string {
   const { votes, times = proofTimesOf(state) } = state.durable.membership?.fenceVotes.find(({ epoch }) => epoch === lastFence) ?? {}
   const fence = state.epoch.fences.get(node)
-  if (!votes || !fence) return `the votes before epoch ${lastFence} are not known here`
+  if (!votes || !fence) return `the votes before fence-${lastFence} are not known here`
   const weights = weightsOf(votes)
   const all = closedDoors(fence, weights)
   const closed = scope === 'kernel' ? all.filter(({ graceMs }) => graceMs !== undefined) : all
@@ -202,10 +202,10 @@ function lastAckOf(state: State, node: NodeId, lastFence: number, scope: ProofSc
     earliestMajority(inTime, [weights]) ?? (fence.formerVotes && earliestMajority(closed, [weights, fence.formerVotes.votes]))
   if (majority) return { ...majority, ackedAtMs: Math.max(fence.floorMs, majority.ackedAtMs), times }
   if (closed.length < all.length)
-    return `${node} or a voter runs an earlier version of roomfence, which does not prove that the kernel has stopped writing to storage other than DRBD: switch ${node} off, then run ${confirmationCommand(`fence-${lastFence}`, node)}`
+    return `${node} or a voter runs an earlier version of roomfence, which cannot tell whether the kernel has stopped writing to storage other than DRBD: switch ${node} off, then run ${confirmationCommand(`fence-${lastFence}`, node)}`
   const isUnprotected = [...weights.keys()].some((voter) => fence.doors.has(voter) && fence.doors.get(voter)?.watchdogMs === undefined)
   return isUnprotected || !isMajorityLeft(state, fence, weights)
-    ? `${node} has no working watchdog that a majority knows of: its fence waits for another proof (freeze mode, its own statement that it killed, or an operator: ${confirmationCommand(`fence-${lastFence}`, node)})`
+    ? `${node} has no working watchdog that a majority knows of: its fence waits until it is known to have stopped (by freeze mode, its own statement that it killed, or an operator: ${confirmationCommand(`fence-${lastFence}`, node)})`
     : `collecting from the voters when they last acked ${node}`
 }
 

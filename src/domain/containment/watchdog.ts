@@ -148,7 +148,7 @@ function open(device: string): number {
     if (code === 'ENOENT' || code === 'ENXIO' || code === 'ENODEV') {
       throw errorOf(
         'missing',
-        'load its driver (softdog where there is no hardware), or set watchdog.kind to none and live without the timed proof',
+        'load its driver (softdog where there is no hardware), or set watchdog.kind to none and live without its reset',
       )
     }
     if (code === 'EBUSY')

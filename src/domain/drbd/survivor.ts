@@ -108,7 +108,7 @@ function planTakeover(view: SurvivorView, connections: readonly Connection[], lo
   if (unproved !== undefined) {
     return {
       kind: 'wait',
-      reason: `${unproved} was not known to be in freeze mode when DRBD lost it: waiting for another proof that it has stopped`,
+      reason: `${unproved} was not known to be in freeze mode when DRBD lost it: waiting until it is known to have stopped`,
     }
   }
   const blocking = resource.connections.find((connection) => isMissingReplica(view, connection))

@@ -175,7 +175,7 @@ class WatchedSwitch {
     feed({ kind: 'power-seen', node: this.node, isOff: power === 'off' && !isDoubtful, isOn: power === 'on', sentAtMs })
     if (power === 'off' && isFenced) this.#offAskedAtMs = sentAtMs
     else if (power === 'off' && isHeard(state(), this.node, nowMs()))
-      throw new Error('it reports Off although the node sends heartbeats, so it proves nothing until it reports On')
+      throw new Error('it reports Off although the node sends heartbeats, so it is not trusted until it reports On')
     this.#noteProblem(undefined)
   }
 

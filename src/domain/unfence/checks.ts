@@ -117,10 +117,8 @@ function failedChecks(facts: UnfenceFacts): readonly FailedCheck[] {
 function killProblem({ report, lastFence }: UnfenceFacts): string | undefined {
   if (report === undefined) return 'its agent does not report, so it is unknown whether its workloads were killed'
   const { killedUnderEpoch } = report
-  if (killedUnderEpoch === undefined) return `its agent has not killed its workloads under epoch ${lastFence}`
-  return killedUnderEpoch >= lastFence
-    ? undefined
-    : `its agent killed its workloads under epoch ${killedUnderEpoch}, before the fence of epoch ${lastFence}`
+  if (killedUnderEpoch === undefined) return `its agent has not killed its workloads for fence-${lastFence}`
+  return killedUnderEpoch >= lastFence ? undefined : `its agent last killed its workloads before fence-${lastFence}`
 }
 
 function storageProblem(report: AgentReport | undefined): string | undefined {

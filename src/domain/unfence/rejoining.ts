@@ -156,7 +156,7 @@ export class Rejoining {
 
 function rejectionOf(result: UnfenceResult | undefined): string {
   if (result?.outcome === 'rejected') return result.checks.map(({ reason, nextStep }) => `${reason}; ${nextStep}`).join(' | ')
-  return result?.outcome === 'not-chosen' ? `an epoch without its fence: ${result.reason}` : 'its un-fence, which will be retried'
+  return result?.outcome === 'not-chosen' ? `a majority for its un-fence: ${result.reason}` : 'its un-fence, which will be retried'
 }
 
 const seconds = (ms: number): string => `${Math.round(ms / 1_000)} s`

@@ -42,7 +42,7 @@ const withKnown = (change: Partial<AgentFacts>) => (): AgentFacts => ({ ...healt
 /** For every line, what makes it find something, and how grave that is. */
 const spoiled: Readonly<Record<string, readonly [level: 'warn' | 'fail', known: () => AgentFacts, reason: string]>> = {
   ContainmentBlind: ['fail', withKnown({ blindness: 'its own pod is not there' }), 'its own pod'],
-  NotPausable: ['warn', withKnown({ openVolumes: ['pvc-7'] }), 'reset when it loses its permit: pvc-7'],
+  NotPausable: ['warn', withKnown({ openVolumes: ['pvc-7'] }), 'reset when it loses its majority: pvc-7'],
   ResetOnAgentExit: ['warn', () => healthy(fencing(first, 'a1')).known, 'a1 is fenced and still has a workload'],
   GraceTooLong: ['warn', withState((state) => void (state.timings = { ...state.timings, unmountGraceMs: 300_000 })), 'is 300 s'],
   WatchdogMayStop: ['warn', withKnown({ host: { maySleep: true, bootGuard: 'ran', hasLockupPanic: true } }), 'sleep.target'],
@@ -97,7 +97,7 @@ const spoiled: Readonly<Record<string, readonly [level: 'warn' | 'fail', known: 
     },
     'a1 does not vote until pvc-1 is connected and in sync',
   ],
-  NoPermit: ['fail', withState((state) => void (state.epoch.carriedUntilMs = -Infinity)), 'no permit'],
+  NoPermit: ['fail', withState((state) => void (state.epoch.carriedUntilMs = -Infinity)), 'may not run VMs'],
   NotTwoRooms: ['fail', () => healthy({ ...first, members: first.members.filter(({ room }) => room === 'a') }).known, 'found: a'],
   PeerSilent: ['warn', withKnown({ paths: ['node', 'third'] }), 'not heard on path third: a2,b1,b2'],
   LargePacketsLost: [
@@ -127,7 +127,7 @@ const spoiled: Readonly<Record<string, readonly [level: 'warn' | 'fail', known: 
       made.hear('b2', setup({ times: { ...agreedOf(defaultTimings), permitMs: 30_000 } }), AT_MS)
       return known
     },
-    'permitMs is 30000 on b2, and 5000 in force: a proof may come too early',
+    'permitMs is 30000 on b2, and 5000 in force: a VM may restart too early',
   ],
   OlderVersion: [
     'warn',
@@ -213,6 +213,12 @@ test.each(checked.map(({ id }) => id))('%s gives its reason and a next step', (i
   expect(result?.outcome, 'a new line needs a row in `spoiled`').toBe(level)
   expect(result?.findings[0]?.reason).toContain(reason)
   for (const { next } of result?.findings ?? []) expect(next).not.toBe('')
+})
+
+test('no advice speaks of epochs, permits or proofs', () => {
+  const findings = Object.values(spoiled).flatMap(([, known]) => checkAll(known()).flatMap((one) => one.findings))
+  const texts = new Set(findings.map(({ reason, next }) => `${reason}; ${next}`))
+  expect([...texts].filter((text) => /\b(?:epoch|permit|proof|prove)[sd]?\b/.test(text))).toEqual([])
 })
 
 test('reports a node whose room label differs from its membership', () => {

@@ -60,7 +60,7 @@ test('before genesis there is no room', () => {
 })
 
 test('an agent without a permit cannot tell', () => {
-  expect(answers({ hasPermit: false })['b']).toEqual(['a1 has no permit, so it cannot tell'])
+  expect(answers({ hasPermit: false })['b']).toEqual(['a1 may not run VMs, so it cannot tell'])
 })
 
 test('no room may be lost while fencing is suspended', () => {

@@ -104,10 +104,7 @@ const OBSTACLES = {
 /** The answer is unknown. */
 const UNKNOWNS = {
   NoPermit: ([node]: Names) =>
-    say(
-      `${node} has no permit, so it cannot tell`,
-      'run roomfence status on a node that has a permit. If none has one, follow the step for the missing permit',
-    ),
+    say(`${node} may not run VMs, so it cannot tell`, 'run roomfence status on a node that runs. If none does, follow its first step'),
   NotCounted: ([room]: Names, node: string, counter: string) =>
     say(
       counter === node ? 'capacity has not been checked yet' : `${node} has no current capacity check from ${counter}`,

@@ -162,6 +162,7 @@ async function expectEverywhere(name: string, { answer, firstLine, verdicts, fai
       expect(running.filter(isVm).sort(), text).toEqual([...controls.writing()].filter(isVm).sort())
       expect([overview.answer, overview.roomLosses.map(({ verdict }) => verdict)], text).toEqual([answer, verdicts])
       expect(text.split('\n')[0]).toMatch(firstLine)
+      expect(text).not.toMatch(/\b(?:epoch|permit|proof|prove)[sd]?\b/)
       expect(
         checks.filter(({ outcome }) => outcome === 'fail').map(({ id }) => id),
         text,

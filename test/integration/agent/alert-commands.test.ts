@@ -87,7 +87,7 @@ const situations: Readonly<Record<string, Situation>> = {
     durable: (first) => ({ membership: { ...first, epoch: 1 as Membership['epoch'] } }),
     alerts: {
       RoomfenceOperatorNeeded: [/^roomfence_operator_needed\{.*wait="votes".*\} 1/m, /inspect room-a first/],
-      RoomfencePermitLost: [/^roomfence_permit_remaining_seconds [-0]/m, /too few votes ack it; missing are a1/],
+      RoomfencePermitLost: [/^roomfence_permit_remaining_seconds [-0]/m, /it has too few votes; missing are a1/],
       RoomfenceEpochNotInstalled: [/^roomfence_epoch_installed 0/m, /missing are a1/],
     },
   },

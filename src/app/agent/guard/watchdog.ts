@@ -178,7 +178,7 @@ function whyUnwanted({ configuration: { isDryRun, watchdog }, isGuest, log }: En
   if (watchdog.kind === 'none') return 'watchdog.kind is none'
   if (watchdog.inGuest === 'allow' || !isGuest()) return undefined
   const reason =
-    'this node is a virtual machine: its watchdog stands still when its hypervisor pauses it, so it is left alone and proves nothing; where that never happens, set watchdog.inGuest: allow'
+    'this node is a virtual machine: its watchdog stands still when its hypervisor pauses it, so it is not used; where that never happens, set watchdog.inGuest: allow'
   log.warn(reason)
   return reason
 }

@@ -54,7 +54,7 @@ test('a changing status is written every ten seconds, and an unchanged one every
 test('the text of a failover that needs no operator has no proof and no command', async () => {
   const { overview, conditions } = watched({ membership: fencing(first, 'b1', 'b2'), silentMs: { b1: 9_000, b2: 9_000 } })
   const [{ data } = { data: {} }] = (await publishFor(1, () => ({ ...small, overview, conditions }))).writes
-  expect(data['status.json']).toContain('nothing proves yet')
+  expect(data['status.json']).toContain('not yet known to have stopped')
   expect(data['status.txt']).toContain('Nothing to do.')
   expect(data['status.txt']).not.toMatch(/proves|confirm-dead/)
 })

@@ -142,7 +142,7 @@ function waitNeed(
     return {
       code: 'NoProof',
       subject: unproved,
-      reason: `nothing proves that ${unproved.join(', ')} stopped, and no proof will arrive automatically`,
+      reason: `only an operator can tell whether ${unproved.join(', ')} stopped`,
       next: `check that they are off; then: roomfence confirm-dead --node ${unproved.join(',')} --by NAME`,
     }
   const blocked = verdicts.filter(({ kind, pod }) => kind === 'blocked' && isOld(pod.uid))
@@ -218,5 +218,5 @@ export const runsTwice = (workload: VmRecord, newNode: string): VmRecord => ({
   ...workload,
   state: 'moved',
   newNode,
-  reason: `another controller started it on ${newNode} before there was a proof that ${workload.node} has stopped: it may run twice`,
+  reason: `another controller started it on ${newNode} before ${workload.node} was known to have stopped: it may run twice`,
 })

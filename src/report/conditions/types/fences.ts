@@ -62,12 +62,12 @@ function proofFindings({ state, nowMs }: AgentFacts): Findings {
   return fenced.flatMap((node) => {
     const proof = nodeProof(state, node, nowMs)
     if (proof.isProved) return []
-    const reason = `${node} is fenced, and nothing proves yet that it has stopped: ${proof.reason}`
-    if (proof.readyAtMs !== undefined) return { ...info(reason, 'wait for the timed proof'), subject: [node] }
+    const reason = `${node} is fenced, but not yet known to have stopped`
+    if (proof.readyAtMs !== undefined) return { ...info(reason, 'wait for its watchdog'), subject: [node] }
     const next = isHeard(state, node, nowMs)
       ? `it still answers: run roomfence status on ${node} to see why it has not stopped its workloads`
       : `check that it is powered off; then roomfence confirm-dead --node ${node} --by NAME`
-    return { ...warn(reason, next), subject: [node] }
+    return { ...warn(`${reason}: ${proof.reason}`, next), subject: [node] }
   })
 }
 

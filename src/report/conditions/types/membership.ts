@@ -25,7 +25,7 @@ export const membershipConditions: readonly ConditionType[] = [
     alert: 'RoomfenceConflict',
     isUrgent: true,
     findings: ({ state }) =>
-      state.epoch.hasConflict && fail('two memberships of one epoch exist', 'decide whose data stays: docs/runbook.md, "Two memberships"'),
+      state.epoch.hasConflict && fail('two memberships conflict', 'decide whose data stays: docs/runbook.md, "Two memberships"'),
   },
   {
     id: 'NoPermit',
@@ -42,7 +42,7 @@ export const membershipConditions: readonly ConditionType[] = [
     findings: ({ lastSave: { tookMs = 0 } = {} }) =>
       tookMs >= 1_000 &&
       warn(
-        `the last save took ${(tookMs / 1_000).toFixed(1)} s: a failover takes longer, and an epoch may pause this node`,
+        `the last save took ${(tookMs / 1_000).toFixed(1)} s: a failover takes longer, and a change of the membership may pause this node`,
         'move the state directory to a faster local disk, or reduce the load on this one',
       ),
   },
@@ -111,6 +111,6 @@ function permitFindings({ state, nowMs, returns }: AgentFacts): Findings {
   if (hasPermit(state, nowMs)) return []
   const wait = permitWait(state, nowMs)
   if (!wait) return NO_MEMBERSHIP
-  const finding = fail(`this node has no permit: ${wait.reason}`, wait.next)
+  const finding = fail(`this node may not run VMs: ${wait.reason}`, wait.next)
   return [wait.isForOperator ? { ...finding, wait: 'votes' } : { ...finding, next: requestedReturn(state.self.node, returns) ?? wait.next }]
 }

@@ -37,7 +37,7 @@ export const nodeConditions: readonly ConditionType[] = [
     findings: ({ openVolumes, state }) =>
       openVolumes.length > 0 &&
       warn(
-        `a pause does not stop the kernel's writes to open volumes, so ${resetDelay(state)} this node is reset when it loses its permit: ${firstNames(openVolumes)}`,
+        `a pause does not stop the kernel's writes to open volumes, so ${resetDelay(state)} this node is reset when it loses its majority: ${firstNames(openVolumes)}`,
         'this is expected for shared storage other than DRBD; list the drivers of node-local volumes in containment.localDrivers',
       ),
   },
@@ -65,7 +65,7 @@ export const nodeConditions: readonly ConditionType[] = [
     findings: ({ isArmed, state, watchdog: { problem } }) =>
       (!isArmed || state.process.watchdogMs === undefined) &&
       warn(
-        `${isArmed ? 'the watchdog is not known to work' : 'no watchdog is open'}, so a fence of this node waits for another proof${problem === undefined ? '' : `: ${problem}`}`,
+        `${isArmed ? 'the watchdog is not known to work' : 'no watchdog is open'}, so after a fence, its VMs wait until it is known to have stopped${problem === undefined ? '' : `: ${problem}`}`,
         'ls /sys/class/watchdog; then watchdog in the configuration; in a virtual machine also watchdog.inGuest',
       ),
   },
@@ -137,8 +137,8 @@ export const nodeConditions: readonly ConditionType[] = [
     findings: ({ state, openVolumes }) =>
       state.process.containment.isUnmounting &&
       warn(
-        `this node cannot prove that it has stopped while these volumes are open: ${firstNames(openVolumes)}`,
-        'wait for the permit, the unmount or the reset; in maintenance, delete the pods that still use them',
+        `this node does not count as stopped while these volumes are open: ${firstNames(openVolumes)}`,
+        'wait for a majority, the unmount or the reset; in maintenance, delete the pods that still use them',
       ),
   },
   {
@@ -151,7 +151,7 @@ export const nodeConditions: readonly ConditionType[] = [
         )
         .map((node) => ({
           ...info(
-            `the proof of ${node} comes from an earlier version or boot, and does not count for shared storage other than DRBD`,
+            `that ${node} has stopped is known only from an earlier version or boot, which does not count for shared storage other than DRBD`,
             `if its workloads wait, upgrade its agent, or switch it off and run roomfence confirm-dead --node ${node} --by NAME`,
           ),
           subject: [node],

@@ -109,7 +109,7 @@ function timesFindings({ state, nowMs }: AgentFacts): Findings {
   const text = others.map(({ node, name, value }) => `${name} is ${value} on ${node}, and ${state.timings[name]} in force`).join('; ')
   const next = 'set the same timings in every configuration, then restart the agents'
   // Format 1 has no agreed timings: each node assumes that the others use its own.
-  return others.length > 0 && (membership.times ? warn(text, next) : fail(`${text}: a proof may come too early`, next))
+  return others.length > 0 && (membership.times ? warn(text, next) : fail(`${text}: a VM may restart too early`, next))
 }
 
 /** The version of a silent node or witness is unknown. `PeerSilent` and `WitnessUnavailable` report those. */
@@ -166,7 +166,7 @@ function clockFindings({ state: { timings }, clockRates }: AgentFacts): Findings
   const wrong = [...clockRates].filter(([, { share, error }]) => Math.abs(share) - error > most)
   return wrong.map(([node, { share }]) =>
     fail(
-      `the clock of ${node} runs ${Math.abs(share * 100).toFixed(1)} % ${share > 0 ? 'faster' : 'slower'} than this one: a proof may come too early`,
+      `the clock of ${node} runs ${Math.abs(share * 100).toFixed(1)} % ${share > 0 ? 'faster' : 'slower'} than this one: a VM may restart too early`,
       'chronyc tracking, on both nodes; then the clock source of the machine',
     ),
   )

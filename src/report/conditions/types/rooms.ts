@@ -44,7 +44,7 @@ export const roomConditions: readonly ConditionType[] = [
 // Conditions of single VMs. Pure.
 
 const NEXT_STEPS: Partial<Record<VmReason['code'], string>> = {
-  AwaitingProof: 'roomfence status names the proof that is missing',
+  AwaitingProof: 'roomfence explain says what it waits for',
   Blocked: 'docs/runbook.md, "A workload is blocked"',
   Unschedulable: 'add a node that suits it, or stop less important workloads',
   NoVirtualMachine: 'it has no VirtualMachine, so create it again; or: kubectl delete vmi NAME',

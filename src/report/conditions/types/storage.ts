@@ -19,7 +19,7 @@ export const storageConditions: readonly ConditionType[] = [
     findings: ({ unnamedClients = [] }) =>
       unnamedClients.length > 0 &&
       warn(
-        `${unnamedClients.length} storage clients cannot be blocked and need another proof; ${unnamedClients[0] ?? ''}`,
+        `${unnamedClients.length} storage clients cannot be blocked, so their VMs wait until their node has stopped; ${unnamedClients[0] ?? ''}`,
         'docs/integrations/storage-hooks.md, "When no address is named"',
       ),
   },
@@ -161,7 +161,7 @@ const MAX_WATCHDOG_FOR_FREEZE_PROOF_MS = 45_000
 /** A node whose agent has hung writes on until its reset. Its DRBD options may change meanwhile, and no agent would report that. */
 const costOfWatchdog = ({ storage: { volumes }, state: { process } }: AgentFacts): string =>
   volumes.length > 0 && (process.watchdogMs ?? 0) > MAX_WATCHDOG_FOR_FREEZE_PROOF_MS
-    ? `if only this agent fails, its VMs still wait for the timed proof, because the watchdog takes more than ${MAX_WATCHDOG_FOR_FREEZE_PROOF_MS / 1_000} s`
+    ? `if only this agent fails, its VMs still wait for the watchdog, because it takes more than ${MAX_WATCHDOG_FOR_FREEZE_PROOF_MS / 1_000} s`
     : ''
 
 /** The preferred room of each driver that the configuration names. */

@@ -48,7 +48,7 @@ export const surroundingConditions: readonly ConditionType[] = [
         required.length > 0 && fail(`the agents may not ${required.join(', ')}`, 'kubectl apply -f deploy/10-rbac.yaml'),
         lackingRights.includes(VOLUME_RELEASE_RIGHT) &&
           warn(
-            `the agents may not ${VOLUME_RELEASE_RIGHT}, so a ReadWriteOnce disk waits for the slowest proof of any pod on its node`,
+            `the agents may not ${VOLUME_RELEASE_RIGHT}, so a ReadWriteOnce disk waits for the slowest pod on its node`,
             'kubectl apply -f deploy/15-admission.yaml -f deploy/10-rbac.yaml',
           ),
       ]
@@ -79,7 +79,7 @@ export const surroundingConditions: readonly ConditionType[] = [
           failure !== undefined && {
             ...warn(
               `cannot power off ${node}: ${failure}`,
-              'docs/integrations/power.md, "When a BMC is not used"; a fence waits for another proof',
+              'docs/integrations/power.md, "When a BMC is not used"; a failover waits for the watchdog or an operator',
             ),
             subject: [node],
           },
