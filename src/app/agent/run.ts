@@ -22,14 +22,14 @@ import { type AgentContext, apiServersFor, createAgentContext, createClient, rea
 import { Introduction } from './genesis/introduce.ts'
 import { RollCallAnswers } from './genesis/roll-call.ts'
 import { HostShutdown } from './guard/host-shutdown.ts'
-import { type RunningAgent, UNEXPECTED } from './guard/inert.ts'
+import { InertAgent, type RunningAgent, UNEXPECTED } from './guard/inert.ts'
 import { explain, supportReport } from './journal/explain.ts'
 import { LogFile } from './journal/log-file.ts'
 import { Recorder } from './journal/recorder.ts'
 import { exitInOrder } from './lifecycle.ts'
 import { TICK_MS } from './loop.ts'
 import { NodeLookups } from './peers/node-lookups.ts'
-import { announceExit, runInertAgent } from './presence.ts'
+import { announceExit } from './presence.ts'
 import { FenceReader, placedVms, planReturn } from './queries/cluster-reads.ts'
 import { httpStatus, readinessOf } from './queries/status.ts'
 import { Reporter } from './reporter.ts'
@@ -65,7 +65,7 @@ export async function runAgent(
   const plainClient = createClient(configuration, { metrics, isOnHost, servers: () => apiServersFor(configuration, place) })
   const client = withOwnFences(plainClient, () => place.membership?.clusterId)
   const opened = giveWay ? await takeStateOnHost(configuration, thisBoot, giveWay) : await openOrDamaged(configuration, boot)
-  if (opened instanceof DurableError) return runInertAgent(configuration, opened, log, metrics)
+  if (opened instanceof DurableError) return InertAgent.start({ configuration, log, metrics }, opened)
   log.info({ incarnation: opened.own, boot, epoch: opened.durable?.membership?.epoch }, 'agent starts')
   if (opened.forgotten)
     log.error(
@@ -222,5 +222,5 @@ export async function startInert(file: string, environment: Environment, error: 
   if (!(error instanceof ConfigurationError || error instanceof KeyError || error instanceof CredentialsError) || error.code === 'file')
     throw error
   const remains = remainsOf(error.code === 'size' ? '' : readConfigurationText(file), environment)
-  return runInertAgent(remains, error, createLog(remains.log.level, remains.node), createMetrics())
+  return InertAgent.start({ configuration: remains, log: createLog(remains.log.level, remains.node), metrics: createMetrics() }, error)
 }

@@ -146,7 +146,7 @@ export function createGuarantee(contest: Contest): (mover: Mover) => boolean {
   const { placed, free, rivals, mayBePreempted } = contest
   const groups = groupsOf(rivals)
   const known = new Map<string, readonly Attempt[]>()
-  const isOneNodeLeft = createSearch()
+  const search = new Search()
   return (mover) => {
     const { pod, limits } = mover
     const own = groups.findIndex(({ pods }) => pods.has(pod))
@@ -170,7 +170,7 @@ export function createGuarantee(contest: Contest): (mover: Mover) => boolean {
     const others = [...rivals].filter(([rival]) => rival !== pod)
     // The search is much shorter if rivals may overfill a node, and that is usually enough.
     const unbounded = margins.map((margin) => ({ ...margin, own: Infinity }))
-    return isOneNodeLeft(unbounded, others) || (!contest.mayOverfill && isOneNodeLeft(margins, others))
+    return search.isOneNodeLeft(unbounded, others) || (!contest.mayOverfill && search.isOneNodeLeft(margins, others))
   }
 }
 
@@ -225,11 +225,13 @@ function movesOf(margins: readonly Margin[], rivals: Rivals): readonly (readonly
     .sort((a, b) => sizeOf(b) - sizeOf(a))
 }
 
-/** @returns whether some node keeps all its margins, wherever the rivals land. All calls share one budget. */
-function createSearch(): (margins: readonly Margin[], rivals: Rivals) => boolean {
-  let steps = 0
-  return (all, rivals) => {
-    if (steps >= MAX_STEPS) return false
+/** All calls share one budget. */
+class Search {
+  #steps = 0
+
+  /** Whether some node keeps all its margins, wherever the rivals land. */
+  isOneNodeLeft(all: readonly Margin[], rivals: Rivals): boolean {
+    if (this.#steps >= MAX_STEPS) return false
     const nodes = [...new Set(all.map(({ node }) => node))]
     const mostOf = ({ usedBy }: Margin): number => sum(rivals.map(([pod, reach]) => Math.max(0, ...reach.map((one) => usedBy(pod, one)))))
     const margins = all.filter((margin) => mostOf(margin) > margin.spare)
@@ -240,7 +242,7 @@ function createSearch(): (margins: readonly Margin[], rivals: Rivals) => boolean
       margins.map((__, at) => sum(moves.slice(from).map((ways) => Math.max(...ways.map((uses) => uses[at] ?? 0))))),
     )
     const mayOverfill = margins.every(({ own }) => own === Infinity)
-    const lastStep = Math.min(MAX_STEPS, steps + MAX_STEPS_FOR_ONE)
+    const lastStep = Math.min(MAX_STEPS, this.#steps + MAX_STEPS_FOR_ONE)
     const tried = new Set<string>()
     const mayFillAll = (next: number, spares: readonly number[]): boolean => {
       const open = ofNodes.filter((ats) => ats.every((at) => (spares[at] ?? 0) >= 0))
@@ -252,7 +254,7 @@ function createSearch(): (margins: readonly Margin[], rivals: Rivals) => boolean
         .join()}`
       if (tried.has(key)) return false
       tried.add(key)
-      if (++steps >= lastStep) return true
+      if (++this.#steps >= lastStep) return true
       const fits = (uses: readonly number[]): boolean =>
         open.flat().every((at) => (uses[at] ?? 0) <= (spares[at] ?? 0) + (margins[at]?.own ?? 0))
       const landed = (moves[next] ?? []).filter(fits).map((uses) => spares.map((spare, at) => spare - (uses[at] ?? 0)))

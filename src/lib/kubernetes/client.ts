@@ -208,7 +208,8 @@ async function textOf(options: KubeClientOptions, ways: Ways, call: Call, callOp
   const startedMs = performance.now()
   const finished = (outcome: string) => options.onCall?.({ method: call.method, outcome, durationMs: performance.now() - startedMs })
   const limitMs = callOptions?.timeoutMs ?? options.timeoutMs ?? DEFAULT_TIMEOUT_MS
-  const { signal, isOver, end } = limited(limitMs, callOptions?.signal)
+  const timeout = new CallTimeout(limitMs, callOptions?.signal)
+  const { signal } = timeout
   const sending = { call: withDeadline(call, limitMs), may: callOptions?.may }
   const ask = async (through: Connections, deadline: AbortSignal, begun?: () => void) => {
     const answer = await send(options, { ...sending, through, signal: deadline })
@@ -224,39 +225,38 @@ async function textOf(options: KubeClientOptions, ways: Ways, call: Call, callOp
     return text
   } catch (error) {
     const typed =
-      error instanceof KubeError ? error : networkError(call, error, callOptions?.signal?.aborted === true, isOver() ? limitMs : undefined)
+      error instanceof KubeError
+        ? error
+        : networkError(call, error, callOptions?.signal?.aborted === true, timeout.isOver ? limitMs : undefined)
     finished(typed.code)
     throw typed
   } finally {
-    end()
+    timeout.end()
   }
 }
 
-interface Limited {
-  readonly signal: AbortSignal
-  /** Whether the time limit has passed. */
-  readonly isOver: () => boolean
-  readonly end: () => void
-}
-
 /** Unlike `AbortSignal.timeout`, this frees its timer at `end`, which matters with thousands of calls. */
-function limited(limitMs: number, asked: AbortSignal | undefined): Limited {
-  const controller = new AbortController()
-  let isOver = false
-  const abort = (): void => controller.abort()
-  const timer = setTimeout(() => {
-    isOver = true
-    abort()
-  }, limitMs)
-  if (asked?.aborted) abort()
-  else asked?.addEventListener('abort', abort, { once: true })
-  return {
-    signal: controller.signal,
-    isOver: () => isOver,
-    end: () => {
-      clearTimeout(timer)
-      asked?.removeEventListener('abort', abort)
-    },
+class CallTimeout {
+  isOver = false
+  readonly #controller = new AbortController()
+  readonly signal = this.#controller.signal
+  readonly #abort = (): void => this.#controller.abort()
+  readonly #asked: AbortSignal | undefined
+  readonly #timer: NodeJS.Timeout
+
+  constructor(limitMs: number, asked: AbortSignal | undefined) {
+    this.#asked = asked
+    this.#timer = setTimeout(() => {
+      this.isOver = true
+      this.#abort()
+    }, limitMs)
+    if (asked?.aborted) this.#abort()
+    else asked?.addEventListener('abort', this.#abort, { once: true })
+  }
+
+  end(): void {
+    clearTimeout(this.#timer)
+    this.#asked?.removeEventListener('abort', this.#abort)
   }
 }
 

@@ -43,10 +43,11 @@ export function serviceAccountCredentials(
       'not in a pod: KUBERNETES_SERVICE_HOST and KUBERNETES_SERVICE_PORT are not set. Set cluster.kubeconfig to a kubeconfig file.',
     )
   }
+  const ca = `${folder}/ca.crt`
   return {
     server: `https://${host.includes(':') ? `[${host}]` : host}:${port}`,
-    tls: keptUpToDate(() => ({ value: { ca: readBytes(`${folder}/ca.crt`, 'the service account') }, files: [`${folder}/ca.crt`] })),
-    authorization: tokenFile(`${folder}/token`),
+    tls: new ReloadedFiles(() => ({ value: { ca: readBytes(ca, 'the service account') }, files: [ca] })).current,
+    authorization: new BearerTokenFile(`${folder}/token`).authorization,
   }
 }
 
@@ -63,19 +64,27 @@ interface FromFiles<T> {
 }
 
 /** Calls `read` again when its files change. If that fails, the last value is kept. */
-function keptUpToDate<T>(read: () => FromFiles<T>): () => T {
-  let kept = read()
-  let stamp = stampOf(kept.files)
-  return () => {
-    const now = stampOf(kept.files)
-    if (now === stamp) return kept.value
+class ReloadedFiles<T> {
+  readonly #read: () => FromFiles<T>
+  #last: FromFiles<T>
+  #stamp: string
+
+  constructor(read: () => FromFiles<T>) {
+    this.#read = read
+    this.#last = read()
+    this.#stamp = stampOf(this.#last.files)
+  }
+
+  readonly current = (): T => {
+    const stamp = stampOf(this.#last.files)
+    if (stamp === this.#stamp) return this.#last.value
     try {
-      kept = read()
-      stamp = now
+      this.#last = this.#read()
+      this.#stamp = stamp
     } catch {
       // The next connection tries again.
     }
-    return kept.value
+    return this.#last.value
   }
 }
 
@@ -89,7 +98,7 @@ const stampOf = (files: readonly string[]): string =>
 
 /** The current context of a kubeconfig file or of a list as in `KUBECONFIG`, unless `context` names another. */
 export function kubeconfigCredentials(file: string, context?: string): Credentials {
-  const current = keptUpToDate(() => readKubeconfig(file, context))
+  const { current } = new ReloadedFiles(() => readKubeconfig(file, context))
   return {
     server: current().server,
     tls: () => current().tls,
@@ -175,7 +184,7 @@ function readKubeconfig(file: string, context: string | undefined): FromFiles<Ku
       ...(cert === undefined ? {} : { cert }),
       ...(key === undefined ? {} : { key }),
     },
-    authorization: userTokenFile === undefined ? authorizationOf(user, cluster) : tokenFile(userTokenFile),
+    authorization: userTokenFile === undefined ? authorizationOf(user, cluster) : new BearerTokenFile(userTokenFile).authorization,
   }
   return { value, files }
 }
@@ -183,14 +192,14 @@ function readKubeconfig(file: string, context: string | undefined): FromFiles<Ku
 function authorizationOf(user: User, cluster: Cluster): Credentials['authorization'] {
   const provider: unknown = user.authProvider
   const providerFile = tokenFileOf(provider)
-  if (providerFile !== undefined) return tokenFile(providerFile)
-  if (user.exec !== undefined && user.exec !== null) return pluginAuthorization(user, cluster)
+  if (providerFile !== undefined) return new BearerTokenFile(providerFile).authorization
+  if (user.exec !== undefined && user.exec !== null) return new CredentialPlugin(user, cluster).authorization
   if (user.token !== undefined && user.token !== '') return async () => `Bearer ${user.token ?? ''}`
   if (user.username !== undefined && user.username !== '') {
     const basic = Buffer.from(`${user.username}:${user.password ?? ''}`).toString('base64')
     return async () => `Basic ${basic}`
   }
-  return provider === undefined || provider === null ? async () => undefined : pluginAuthorization(user, cluster)
+  return provider === undefined || provider === null ? async () => undefined : new CredentialPlugin(user, cluster).authorization
 }
 
 /** `users[].user.tokenFile`, as kubectl knows it: client-node does not, and a token in a file is replaced while we run. */
@@ -208,18 +217,20 @@ function tokenFileOf(provider: unknown): string | undefined {
 }
 
 /** Credential plugins (exec, oidc, clouds): the only case that is worth the whole of client-node's KubeConfig. */
-function pluginAuthorization(user: User, cluster: Cluster): Credentials['authorization'] {
-  const load = async () => {
-    const { KubeConfig } = await import('@kubernetes/client-node/dist/config.js')
-    const kubeconfig = new KubeConfig()
-    kubeconfig.loadFromClusterAndUser(cluster, user)
-    return kubeconfig
+class CredentialPlugin {
+  readonly #user: User
+  readonly #cluster: Cluster
+  /** It caches the token, so that a login plugin does not run for every call. */
+  #kubeconfig: ReturnType<typeof loadKubeconfig> | undefined
+
+  constructor(user: User, cluster: Cluster) {
+    this.#user = user
+    this.#cluster = cluster
   }
-  // It caches the token, so that a login plugin does not run for every call.
-  let loaded: ReturnType<typeof load> | undefined
-  return async (isRefused) => {
-    if (isRefused || !loaded) loaded = load()
-    const kubeconfig = await loaded
+
+  readonly authorization: Credentials['authorization'] = async (isRefused) => {
+    if (isRefused || !this.#kubeconfig) this.#kubeconfig = loadKubeconfig(this.#user, this.#cluster)
+    const kubeconfig = await this.#kubeconfig
     const options: { headers?: { [name: string]: unknown } } = {}
     await kubeconfig.applyToHTTPSOptions(options as Parameters<typeof kubeconfig.applyToHTTPSOptions>[0])
     const header = options.headers?.['Authorization']
@@ -227,17 +238,30 @@ function pluginAuthorization(user: User, cluster: Cluster): Credentials['authori
   }
 }
 
+async function loadKubeconfig(user: User, cluster: Cluster) {
+  const { KubeConfig } = await import('@kubernetes/client-node/dist/config.js')
+  const kubeconfig = new KubeConfig()
+  kubeconfig.loadFromClusterAndUser(cluster, user)
+  return kubeconfig
+}
+
 /** Reads the token again when asked to; the file's owner (kubelet) replaces it well before it ends. */
-function tokenFile(path: string): Credentials['authorization'] {
-  let token: string | undefined
-  let usesLeft = 0
-  return async (isRefused) => {
+class BearerTokenFile {
+  readonly #path: string
+  #token: string | undefined
+  #usesLeft = 0
+
+  constructor(path: string) {
+    this.#path = path
+  }
+
+  readonly authorization: Credentials['authorization'] = async (isRefused) => {
     // Rereading every 100 uses is cheap, and finds a new token long before the old one expires.
-    if (token === undefined || isRefused || usesLeft-- <= 0) {
-      token = readBytes(path, 'the service account token').toString('utf8').trim()
-      usesLeft = 100
+    if (this.#token === undefined || isRefused || this.#usesLeft-- <= 0) {
+      this.#token = readBytes(this.#path, 'the service account token').toString('utf8').trim()
+      this.#usesLeft = 100
     }
-    return `Bearer ${token}`
+    return `Bearer ${this.#token}`
   }
 }
 

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { podView } from './pod.ts'
-import { createSharing } from './reading.ts'
+import { SharedParts } from './reading.ts'
 
 /** As the API server sends it: nothing of one pod is part of another. */
 const pod = (name: string, labels: object): unknown =>
@@ -12,7 +12,7 @@ const pod = (name: string, labels: object): unknown =>
   )
 
 test('what pods have in common is kept once, and what they have not stays apart', () => {
-  const share = createSharing()
+  const { share } = new SharedParts()
   const web = { app: 'web' }
   const [one, other, database] = [pod('web-1', web), pod('web-2', web), pod('db-1', { app: 'db' })].map((object) => podView(object, share))
   for (const part of ['labels', 'owner', 'tolerations', 'volumes'] as const) expect(one?.[part]).toBe(other?.[part])

@@ -37,11 +37,12 @@ export const texts = (values: readonly unknown[]): readonly string[] => values.f
 export type Share = <T>(part: T) => T
 
 /** Thousands of pods share the labels and tolerations of a few owners. The cache never evicts, so discard it with the objects. */
-export function createSharing(): Share {
-  const known = new Map<string, unknown>()
-  return <T>(part: T): T => {
+export class SharedParts {
+  readonly #known = new Map<string, unknown>()
+
+  readonly share: Share = <T>(part: T): T => {
     const text = JSON.stringify(part) ?? ''
-    if (!known.has(text)) known.set(text, part)
-    return known.get(text) as T
+    if (!this.#known.has(text)) this.#known.set(text, part)
+    return this.#known.get(text) as T
   }
 }

@@ -4,7 +4,7 @@ import { ignoring } from '../../../lib/kubernetes/errors.ts'
 import { MIGRATION_LABEL } from '../../../lib/kubernetes/kubevirt.ts'
 import { nodeView, type NodeView } from '../../../lib/kubernetes/node.ts'
 import { claimsOf, isLauncher, mustRunOnce, podView, type PodView } from '../../../lib/kubernetes/pod.ts'
-import { createSharing, type Share } from '../../../lib/kubernetes/reading.ts'
+import { type Share, SharedParts } from '../../../lib/kubernetes/reading.ts'
 import { fullNameOf, namespaceOf, paths } from '../../../lib/kubernetes/resources.ts'
 import { constraintsOf, type Labels, type NodeTerms, volumeNodeAffinity } from '../../../lib/kubernetes/scheduling.ts'
 import { persistentVolumeView } from '../../../lib/kubernetes/volumes.ts'
@@ -41,7 +41,7 @@ const NETWORK_DEFINITIONS = '/apis/k8s.cni.cncf.io/v1/network-attachment-definit
  * migration keeps the running instance, so changes that wait for a restart do not count then.
  */
 export async function readCluster(client: KubeClient, call: CallOptions = {}, replacedClaims?: Iterable<string>): Promise<SeenCluster> {
-  const share = createSharing()
+  const { share } = new SharedParts()
   const list = async <T>(path: string, project: (object: unknown) => T | undefined, fieldSelector?: string): Promise<readonly T[]> =>
     (await client.list(path, { project, limit: PAGE, ...(fieldSelector !== undefined && { fieldSelector }), ...call })).items
   const nodes = await list(paths.nodes, nodeView)

@@ -4,7 +4,7 @@ import type { CallOptions, KubeClient } from '../../../lib/kubernetes/client.ts'
 import { isKubeError, type KubeError } from '../../../lib/kubernetes/errors.ts'
 import type { NodeView } from '../../../lib/kubernetes/node.ts'
 import { podView, unboundPodView } from '../../../lib/kubernetes/pod.ts'
-import { createSharing, listAt, textAt } from '../../../lib/kubernetes/reading.ts'
+import { listAt, SharedParts, textAt } from '../../../lib/kubernetes/reading.ts'
 import { fullNameOf, type LeaseView, leaseView, paths } from '../../../lib/kubernetes/resources.ts'
 import { volumeAttachmentView } from '../../../lib/kubernetes/volumes.ts'
 import { startCollection, type WatchEnding } from '../../../lib/kubernetes/watch.ts'
@@ -44,7 +44,7 @@ export class Observation {
 
   constructor(options: ObservationOptions) {
     const { client, cluster, nodes } = options
-    const share = createSharing()
+    const { share } = new SharedParts()
     const watch = <T extends { readonly uid: string }>(path: string, project: (object: unknown) => T | undefined, selector = {}) =>
       startCollection<T>({ client, path, project, keyOf: ({ uid }) => uid, ...selector, ...this.#listener(path) })
     this.#options = options

@@ -168,15 +168,27 @@ const forFirstCrd = (status: FenceStatus): FenceStatus => ({
 // Hides the Fence objects of other cluster ids from an agent. They outlive an uninstallation, and the next installation numbers its epochs from 0 again. Where
 // one of them has the name `fence-7`, this cluster's object is called `fence-7-` plus the start of its id. Agents may not delete Fences, so the old one stays.
 
-/** @param clusterId undefined while no membership is known */
-export function withOwnFences(client: KubeClient, clusterId: () => string | undefined): KubeClient {
-  const taken = new Set<string>()
-  const isOwn = (fence: unknown): boolean => {
-    if ([undefined, textAt(fence, 'spec', 'clusterId')].includes(clusterId())) return true
-    taken.add(nameOf(fence))
+class FenceNames {
+  /** The names that Fences of other clusters have. */
+  readonly #taken = new Set<string>()
+  readonly #clusterId: () => string | undefined
+
+  constructor(clusterId: () => string | undefined) {
+    this.#clusterId = clusterId
+  }
+
+  readonly isOwn = (fence: unknown): boolean => {
+    if ([undefined, textAt(fence, 'spec', 'clusterId')].includes(this.#clusterId())) return true
+    this.#taken.add(nameOf(fence))
     return false
   }
-  const ownName = (name: string): string => (taken.has(name) ? `${name}-${clusterId()?.slice(0, 8)}` : name)
+
+  readonly ownName = (name: string): string => (this.#taken.has(name) ? `${name}-${this.#clusterId()?.slice(0, 8)}` : name)
+}
+
+/** @param clusterId undefined while no membership is known */
+export function withOwnFences(client: KubeClient, clusterId: () => string | undefined): KubeClient {
+  const { isOwn, ownName } = new FenceNames(clusterId)
   const isFence = (path: string): boolean => path.startsWith(`${paths.fences}/`)
   const ownPath = (path: string): string => (isFence(path) ? path.replace(/fence-[^/]+/, ownName) : path)
   return {

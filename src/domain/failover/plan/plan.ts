@@ -45,7 +45,7 @@ export function planFailover(given: PlanInput): Plan {
   const { snapshot, config } = input
   const overtaken = overtakenNodes(input)
   const pods = classifyPods(snapshot, config)
-  const { subjects, ageMs } = countAges(input)
+  const { subjects, ageMs } = new Ages(input)
   const verdicts = deferUntilAttachable(input, judgePods(pods, input, overtaken), ageMs)
   const isDeferring = verdicts.some(({ isDeferred }) => isDeferred)
   const outOfService = outOfServiceNodes(input, verdicts, overtaken, ageMs)
@@ -98,13 +98,20 @@ export function planFailover(given: PlanInput): Plan {
   }
 }
 
-function countAges({ nowMs, sinceMs }: PlanInput): { readonly subjects: ReadonlySet<string>; readonly ageMs: AgeMs } {
-  const subjects = new Set<string>()
-  const ageMs: AgeMs = (subject) => {
-    subjects.add(subject)
+/** Notes each subject whose age a plan reads, so that the failover keeps its clock running. */
+class Ages {
+  readonly subjects = new Set<string>()
+  readonly #input: PlanInput
+
+  constructor(input: PlanInput) {
+    this.#input = input
+  }
+
+  readonly ageMs: AgeMs = (subject) => {
+    const { nowMs, sinceMs } = this.#input
+    this.subjects.add(subject)
     return nowMs - (sinceMs.get(subject) ?? nowMs)
   }
-  return { subjects, ageMs }
 }
 
 /** A controller needs a moment to replace what was cleared, and the scheduler one more to say that it has no node for it. */
