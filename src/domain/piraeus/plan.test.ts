@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { parse, parseAllDocuments } from 'yaml'
-import { csiController, defaultPiraeus, piraeusObject } from '../../../test/support/piraeus.ts'
+import { csiController, defaultPiraeus, piraeusObject, workload } from '../../../test/support/piraeus.ts'
 import { at, listAt, textAt } from '../../lib/kubernetes/reading.ts'
 import { diffText, manifestText } from './formats.ts'
 import { type ApiObject, ownerOf, type Piraeus } from './objects.ts'
@@ -83,6 +83,35 @@ test("the site's fields stay, its patches come first, and the manifest keeps its
   })
 })
 
+const SAFE_RESYNC = { name: 'DrbdOptions/PeerDevice/resync-without-replication', value: 'no' }
+const controllerOf = (image: string) => ({
+  workloads: [workload('Deployment', 'linstor-controller', { containers: [{ name: 'linstor-controller', image }] })],
+})
+
+test.each([
+  ['example.com/piraeus-server:v1.33.0', true],
+  ['example.com:5000/piraeus-server:v1.34.1@sha256:0123', true],
+  ['example.com/piraeus-server:v2.0.0', true],
+  ['example.com/piraeus-server:v1.32.3', false],
+  ['example.com/piraeus-server:v1.4.0', false],
+  ['example.com/piraeus-server@sha256:0123', false],
+])('with %s, resync-without-replication is turned off: %s. Otherwise a note gives the command', (image, isSet) => {
+  const plan = planOf(controllerOf(image))
+  expect(listAt(specOf(plan), 'properties')).toEqual(isSet ? [SAFE_RESYNC] : [])
+  expect(plan.effects.join().includes('resync-without-replication')).toBe(isSet)
+  expect(plan.notes.join().includes(`linstor controller set-property ${SAFE_RESYNC.name} no`)).toBe(!isSet)
+})
+
+test('a site in freeze mode gets resync-without-replication=no once, as a string also in YAML 1.1', () => {
+  const controller = controllerOf('example.com/piraeus-server:v1.33.3')
+  const [frozen] = wanted(planOf({}, { mayFreeze: true }), 'LinstorCluster') as [ApiObject]
+  const plan = planOf({ ...controller, cluster: frozen }, { mayFreeze: true })
+  const cluster = parseAllDocuments(manifestText(plan), { version: '1.1' }).at(-1)?.toJS() as ApiObject
+  expect(listAt(cluster, 'spec', 'properties')).toEqual([...listAt(frozen, 'spec', 'properties'), SAFE_RESYNC])
+  const second = planOf({ ...controller, cluster }, { mayFreeze: true })
+  expect([specOf(second), second.effects.join().includes('resync')]).toEqual([cluster.spec, false])
+})
+
 test('freeze mode is never turned off', () => {
   const [cluster] = wanted(planOf({}, { mayFreeze: true }), 'LinstorCluster') as [ApiObject]
   expect(specOf(planOf({ cluster }, { mayFreeze: false }))).toEqual(cluster.spec)
@@ -134,7 +163,11 @@ test('prepared satellites and a suitable class are left alone, and an unclear po
   const own = { apiVersion: 'storage.k8s.io/v1', kind: 'StorageClass', metadata: { name: 'own' }, provisioner: 'linstor.csi.linbit.com' }
   const plan = planOf({ ...defaultPiraeus(true), storageClasses: [{ ...own, parameters }] })
   expect(plan.objects.filter(isChanged).map((one) => one.wanted.kind)).toEqual(['LinstorCluster'])
-  expect(plan.notes).toEqual([expect.stringContaining('StorageClass own'), expect.stringContaining('is-default-virt-class')])
+  expect(plan.notes).toEqual([
+    expect.stringContaining('StorageClass own'),
+    expect.stringContaining('is-default-virt-class'),
+    expect.stringContaining('LINSTOR 1.33'),
+  ])
   const pools = piraeusObject('LinstorSatelliteConfiguration', 'pools', { storagePools: [{ name: 'ssd' }, { name: 'hdd' }] })
   expect(() => planOf({ configurations: [pools] })).toThrow('ssd, hdd. Choose the one for VM disks with --storage-pool')
   expect(() => planOf({ configurations: [] })).toThrow('--storage-pool')

@@ -6,6 +6,7 @@ import { FENCED_TAINT_KEY, OUT_OF_SERVICE_TAINT_KEY } from '../failover/fence/na
 import { toleratesFence, toleratesTaint } from '../failover/fence/taints.ts'
 import {
   type ApiObject,
+  containerOf,
   LINSTOR_DRIVER,
   type Piraeus,
   PIRAEUS_API,
@@ -50,6 +51,7 @@ const NETWORK_CHANGES =
   'Until they run again, VMs that lose quorum or have no replica on their node stall. They then use TCP ports 3366, 3367 and 7000 to 7999 of the hosts.'
 const FREEZE_EFFECT =
   "Freeze mode replaces DRBD's quorum and the HA controller: a writer that loses its peer waits for the agents. No VM restarts."
+const RESYNC_EFFECT = "DRBD 9.3's resync-without-replication is off for each volume once it reconnects. No VM restarts."
 
 const propertiesOf = (object: ApiObject): readonly unknown[] => listAt(object, 'spec', 'properties')
 
@@ -110,7 +112,8 @@ function planCluster(piraeus: Piraeus, { roomLabel, mayFreeze }: PlanOptions): P
     entries.length === 0 ? cluster : withField(cluster, ['spec', field], [...listAt(cluster, 'spec', field), ...entries])
   const patches = missingSettings(piraeus, roomLabel).flatMap(({ entries }) => entries)
   const prepared = append(append(live, 'patches', patches), 'tolerations', dropsFencedSatellites(piraeus) ? [OUT_OF_SERVICE] : [])
-  return { live, wanted: mayFreeze ? withFreezeMode(prepared) : prepared }
+  const safe = addsSafeResync(piraeus) ? withProperties(prepared, [SAFE_RESYNC]) : prepared
+  return { live, wanted: mayFreeze ? withFreezeMode(safe) : safe }
 }
 
 function effectsOf(piraeus: Piraeus, satellites: readonly PlannedObject[], { roomLabel, mayFreeze }: PlanOptions): readonly string[] {
@@ -123,6 +126,7 @@ function effectsOf(piraeus: Piraeus, satellites: readonly PlannedObject[], { roo
     ...(settings.length === 0 ? [] : [`The new patches set: ${settings.map(({ title }) => title).join('; ')}.`]),
     ...(satellites.some(isChanged) && !areSatellitesPrepared(piraeus) ? [satelliteEffect] : []),
     ...new Set(restarted.flatMap(({ metadata }) => RESTART_EFFECTS[metadata.name] ?? [])),
+    ...(addsSafeResync(piraeus) ? [RESYNC_EFFECT] : []),
     ...(mayFreeze && !hasFreezeMode(piraeus.cluster) ? [FREEZE_EFFECT] : []),
   ]
 }
@@ -147,6 +151,8 @@ function notesOn(piraeus: Piraeus, satellites: readonly PlannedObject[], { roomL
       `Another LinstorSatelliteConfiguration overrides hostNetwork or the tolerations of "${CONFIGURATION_NAME}". ` +
         'Remove that setting: kubectl edit linstorsatelliteconfigurations',
     )
+  if (!hasProperty(piraeus.cluster, SAFE_RESYNC) && !knowsSafeResync(piraeus))
+    notes.push(`The controller's image does not show LINSTOR 1.33 or newer. DRBD 9.3 needs that version, and then: ${SET_SAFE_RESYNC}`)
   return notes
 }
 
@@ -176,14 +182,29 @@ export const freezesWriters = (cluster: ApiObject): boolean => hasProperty(clust
 export const hasFreezeMode = (cluster: ApiObject): boolean =>
   PROPERTIES.every((property) => hasProperty(cluster, property)) && at(cluster, ...HA_CONTROLLER) === false
 
-function withFreezeMode(cluster: ApiObject): ApiObject {
+function withProperties(cluster: ApiObject, wanted: readonly (typeof FENCING)[]): ApiObject {
   const own = propertiesOf(cluster)
   const properties = [
-    ...own.map((property) => PROPERTIES.find(({ name }) => name === textAt(property, 'name')) ?? property),
-    ...PROPERTIES.filter(({ name }) => !own.some((property) => textAt(property, 'name') === name)),
+    ...own.map((property) => wanted.find(({ name }) => name === textAt(property, 'name')) ?? property),
+    ...wanted.filter(({ name }) => !own.some((property) => textAt(property, 'name') === name)),
   ]
-  return withField(withField(cluster, ['spec', 'properties'], properties), HA_CONTROLLER, false)
+  return withField(cluster, ['spec', 'properties'], properties)
 }
+
+const withFreezeMode = (cluster: ApiObject): ApiObject => withField(withProperties(cluster, PROPERTIES), HA_CONTROLLER, false)
+
+/** With DRBD 9.3's default, a resync can miss a write. It does not depend on freeze mode, and older versions of DRBD ignore it. */
+const SAFE_RESYNC = { name: 'DrbdOptions/PeerDevice/resync-without-replication', value: 'no' }
+export const SET_SAFE_RESYNC = `linstor controller set-property ${SAFE_RESYNC.name} ${SAFE_RESYNC.value}`
+
+/** LINSTOR before 1.33 rejects the property, which could keep the operator from setting the others. */
+function knowsSafeResync(piraeus: Piraeus): boolean {
+  const [image = ''] = workloadsOf(piraeus, 'linstor-controller').map((one) => textAt(containerOf(one, 'linstor-controller'), 'image'))
+  const [, major = 0, minor = 0] = /:v?(\d+)\.(\d+)\.\d[^/]*$/.exec(image)?.map(Number) ?? []
+  return major > 1 || (major === 1 && minor >= 33)
+}
+
+const addsSafeResync = (piraeus: Piraeus): boolean => !hasProperty(piraeus.cluster, SAFE_RESYNC) && knowsSafeResync(piraeus)
 
 /** Undefined if every satellite uses the host network. Otherwise each restart of a satellite would freeze the writers. */
 export function networkObstacle(piraeus: Piraeus): string | undefined {

@@ -12,7 +12,12 @@ const frozen = { 'Net/fencing': 'resource-and-stonith', 'Net/ping-int': '1', 'Ne
 
 /** A volume with a replica in each room, and options that differ from what they should be. */
 function volume(change: Readonly<Record<string, string>> = {}, nodes: readonly string[] = ['a1', 'b1']): DrbdResource {
-  const options: Readonly<Record<string, string>> = { ...frozen, 'Resource/on-suspended-primary-outdated': 'force-secondary', ...change }
+  const options: Readonly<Record<string, string>> = {
+    ...frozen,
+    'PeerDevice/resync-without-replication': 'no',
+    'Resource/on-suspended-primary-outdated': 'force-secondary',
+    ...change,
+  }
   return {
     name: 'pvc-1',
     group: 'replicated',
@@ -112,6 +117,11 @@ const spoiled: Readonly<Record<string, readonly [level: 'warn' | 'fail', change:
     'pvc-1: quorum is majority, with the tie-breaker in a: without that room',
   ],
   SlowReconnect: ['warn', { linstor: linstor(volume({ 'Net/ping-int': '10' })) }, 'pvc-1: ping-int is 10, better 1'],
+  ResyncWithoutReplication: [
+    'warn',
+    { linstor: linstor(volume({ 'PeerDevice/resync-without-replication': 'yes' })) },
+    'pvc-1: resync-without-replication is yes',
+  ],
   DrbdInPodNetwork: ['warn', { linstor: linstor(), pods: [pod('linstor-satellite.b1')] }, 'shop/linstor-satellite.b1 uses the pod network'],
 }
 
@@ -164,7 +174,7 @@ test('names volumes with the same finding together', () => {
 test('no claim about volumes passes if LINSTOR was not read, and none fails', () => {
   const results = runChecks(preflightChecks, { ...healthy, linstor: { ...linstor(), problem: 'no answer' } })
   const outcomes = results.filter(({ group, claim }) => group === 'storage' && !/Longhorn|Piraeus|hosts' network/.test(claim))
-  expect(outcomes.map(({ outcome }) => outcome)).toEqual(Array.from({ length: 13 }, () => 'warn'))
+  expect(outcomes.map(({ outcome }) => outcome)).toEqual(Array.from({ length: 14 }, () => 'warn'))
   expect(outcomes[0]?.findings[0]?.next).toContain('--linstor')
 })
 

@@ -51,23 +51,29 @@ test('reports what is wrong with each configuration', async () => {
       warn pvc-plain: quorum is majority, with the tie-breaker in room-a: without that room, the other room's writers wait for the fence
       warn pvc-zoned: quorum is automatic: LINSTOR turns it on at the next diskless attach
       warn pvc-plain, pvc-zoned: ping-int is not set, better 1
+      warn pvc-plain, pvc-zoned: resync-without-replication is not set, so on DRBD 9.3 a resync can miss a write of a diskless VM
     2-node-connections
       warn plain: this resource group may put all replicas of a new volume into one room
       warn pvc-plain, pvc-zoned: a VM on a node without a replica can leave the replica in its own room behind
       warn pvc-plain: quorum is majority, with the tie-breaker in room-a: without that room, the other room's writers wait for the fence
       warn pvc-zoned: quorum is automatic: LINSTOR turns it on at the next diskless attach
+      warn pvc-plain, pvc-zoned: resync-without-replication is not set, so on DRBD 9.3 a resync can miss a write of a diskless VM
     3-as-documented
       warn pvc-plain, pvc-zoned: a VM on a node without a replica can leave the replica in its own room behind
+      warn pvc-plain, pvc-zoned: resync-without-replication is not set, so on DRBD 9.3 a resync can miss a write of a diskless VM
     4-overridden-on-definitions
       warn pvc-plain: fencing is dont-care, must be resource-and-stonith
       warn pvc-zoned: protocol is B, must be C
       warn pvc-zoned: a VM on a node without a replica can leave the replica in its own room behind
+      warn pvc-plain, pvc-zoned: resync-without-replication is not set, so on DRBD 9.3 a resync can miss a write of a diskless VM
     5-controller-only
       warn plain: this resource group may put all replicas of a new volume into one room
+      warn pvc-plain, pvc-zoned: resync-without-replication is not set, so on DRBD 9.3 a resync can miss a write of a diskless VM
     6-room-b-offline
       warn autoq, client: LINSTOR does not know the replica on b1
       warn autoq, client: a VM on a node without a replica can leave the replica in its own room behind
       warn autoq: quorum is majority: without that room, the other room's writers wait for the fence
+      warn autoq, client: resync-without-replication is not set, so on DRBD 9.3 a resync can miss a write of a diskless VM
     7-evicted
       warn autoq: replicas in room-a alone
       warn client: replicas in room-a alone
@@ -76,11 +82,13 @@ test('reports what is wrong with each configuration', async () => {
       warn b2 gets no replica, and loses those that it had: it was evicted or evacuated
       warn autoq, client: a VM on a node without a replica can leave the replica in its own room behind
       warn autoq: quorum is majority: without that room, the other room's writers wait for the fence
+      warn autoq, client: resync-without-replication is not set, so on DRBD 9.3 a resync can miss a write of a diskless VM
     8-as-documented-1.29.1
       warn plain: this resource group may put all replicas of a new volume into one room
       warn pvc-plain, pvc-zoned: a VM on a node without a replica can leave the replica in its own room behind
       warn pvc-plain: quorum is majority, with the tie-breaker in room-a: without that room, the other room's writers wait for the fence
-      warn pvc-zoned: quorum is automatic: LINSTOR turns it on at the next diskless attach"
+      warn pvc-zoned: quorum is automatic: LINSTOR turns it on at the next diskless attach
+      warn pvc-plain, pvc-zoned: resync-without-replication is not set, so on DRBD 9.3 a resync can miss a write of a diskless VM"
   `)
 })
 
@@ -128,4 +136,22 @@ test('allow-two-primaries is read from the resource definition', async () => {
   const definitions = [{ ...first, props: { 'DrbdOptions/Net/allow-two-primaries': 'yes' } }, ...others]
   const { resources } = await read({ rest: { ...rest, 'resource-definitions': definitions } } as unknown as Recording)
   expect(resources.map(({ allowsTwoPrimaries }) => allowsTwoPrimaries)).toEqual(definitions.map((_, index) => index === 0))
+})
+
+test('the advised property ends the warning about resyncs, unless a group overrides it', async () => {
+  const recording = recordings[4] as Recording
+  const adviceWith = async (change: object) =>
+    findingsIn(linstorChecks, { linstor: await read({ ...recording, rest: { ...recording.rest, ...change } }), rooms }).filter(
+      ({ reason }) => reason.includes('resync-without-replication'),
+    )
+  const name = 'DrbdOptions/PeerDevice/resync-without-replication'
+  expect(await adviceWith({})).toMatchObject([
+    { level: 'warn', next: expect.stringContaining(`linstor controller set-property ${name} no`) },
+  ])
+  const advised = { 'controller/properties': { [name]: 'no' } }
+  expect(await adviceWith(advised)).toEqual([])
+  const groups = [{ name: 'plain', props: { [name]: 'yes' } }]
+  expect(await adviceWith({ ...advised, 'resource-groups': groups })).toMatchObject([
+    { reason: expect.stringMatching(/^pvc-plain: .* is yes/) },
+  ])
 })

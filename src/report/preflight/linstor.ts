@@ -1,6 +1,7 @@
 /** The DRBD checks of `roomfence check --pre`, based on LINSTOR's configuration. Pure. */
 import { firstNames } from '../../consensus/protocol/reasons.ts'
 import { fullName } from '../../domain/failover/fence/names.ts'
+import { SET_SAFE_RESYNC } from '../../domain/piraeus/plan.ts'
 import { at } from '../../lib/kubernetes/reading.ts'
 import { inUseName, resourceOfHandle, volumeFormOf } from '../../lib/kubernetes/volumes.ts'
 import { formatAdvice } from '../../lib/problem.ts'
@@ -246,6 +247,17 @@ export const linstorChecks: readonly Check<Cluster>[] = [
       found !== 'force-secondary' &&
         warn(`on-suspended-primary-outdated is ${found}, better force-secondary`, setOnController(option, 'force-secondary')),
     ]
+  }),
+  // LINSTOR's API does not tell the version of DRBD, so this also warns before 9.3.
+  checkEach('ResyncWithoutReplication', 'DRBD replicates writes during a resync', ({ optionOf }) => {
+    const found = optionOf('PeerDevice/resync-without-replication')?.toLowerCase() ?? 'not set'
+    return (
+      found !== 'no' &&
+      warn(
+        `resync-without-replication is ${found}, so on DRBD 9.3 a resync can miss a write of a diskless VM`,
+        `with LINSTOR 1.33 or newer: ${SET_SAFE_RESYNC}, and remove other values from groups and definitions`,
+      )
+    )
   }),
   {
     ...ofLinstor,
