@@ -102,6 +102,11 @@ export const storageMutations: readonly ScenarioMutation[] = [
     scenario: 'replica-returns-in-the-same-generation',
   },
   {
+    name: 'a diskless writer waits for a verdict that its own absence prevents',
+    edits: [edit('domain/drbd/replicas/views.ts#mayBeRead', '|| isOutdatedByWriter(others)', '')],
+    scenario: 'source-reboots-during-a-resync',
+  },
+  {
     name: 'freeze mode is stated for connections without it',
     edits: [edit('domain/drbd/replicas/own-replicas.ts#shownEntries', 'isFreezing(shown, connection)', 'true')],
     scenario: 'stale-replica-in-own-room',

@@ -8,7 +8,7 @@ import type { State } from '../../../consensus/protocol/state.ts'
 import { entriesFor, type StorageEntry, type StorageReports } from '../../../consensus/wire/storage-report.ts'
 import type { ConnectionView } from '../connections.ts'
 import { optionsOf } from '../freeze-mode.ts'
-import { isConnectedUpToDate, isDetached, isDiskless, isDisklessPeer, type Resource } from '../model.ts'
+import { type Connection, isConnectedUpToDate, isDetached, isDiskless, isDisklessPeer, isKnownBehind, type Resource } from '../model.ts'
 import type { ShownResource } from '../show.ts'
 import type { SurvivorView } from '../survivor-view.ts'
 import { skippedBy } from '../skipped.ts'
@@ -131,12 +131,16 @@ function mayBeRead(facts: PlanFacts, membership: Membership, resource: Resource,
   if (ends.some(isDisputedBy)) return false
   const current = facts.currentReplicas(resource.name)
   if (ends.every(({ isClient }) => isClient) || current.has(node) || [...current].some(hasMet)) return true
-  // A writer whose disk has failed accepts only its own generation. DRBD finds the newest of the others once they have all met.
-  return (
-    isDetached(resource) &&
-    resource.role === 'Primary' &&
-    resource.connections.every((one) => one.peer === node || isDisklessPeer(one) || hasMet(one.peer))
-  )
+  // A writer accepts only its own generation, and DRBD finds the newest of the others once they have all met.
+  const others = resource.connections.filter((one) => one.peer !== node && !isDisklessPeer(one))
+  const haveAllMet = others.every(({ peer }) => hasMet(peer) && reportOn(facts, membership, resource.name, peer) !== undefined)
+  return resource.role === 'Primary' && haveAllMet && (isDetached(resource) || isOutdatedByWriter(others))
+}
+
+/** DRBD outdates a replica that reaches the writer only through another one. If that one is behind too, none is current until the writer connects. */
+function isOutdatedByWriter(others: readonly Connection[]): boolean {
+  const connected = others.filter(({ connectionState }) => connectionState === 'Connected')
+  return connected.length > 0 && connected.every(isKnownBehind)
 }
 
 /** DRBD may have closed the connection between two nodes that were fenced together, and neither votes until it is up. */

@@ -193,8 +193,7 @@ function isOutOfReach(mesh: Mesh, side: MeshSide): boolean {
   const near = linkedPeers(mesh, side)
   // DRBD overlooks a replica that was connected to its peer before the writer returned.
   const isOverlooked = (far: MeshSide): boolean => far.leftOut?.includes(side.node) === true && !side.isGapHidden
-  const isMissed = (far: MeshSide): boolean =>
-    far !== side && far.isPrimary && !near.includes(far) && feedOf(mesh, far) !== undefined && !isOverlooked(far)
+  const isMissed = (far: MeshSide): boolean => far !== side && far.isPrimary && !near.includes(far) && !isOverlooked(far)
   return near.some((peer) => linkedPeers(mesh, peer).some(isMissed))
 }
 

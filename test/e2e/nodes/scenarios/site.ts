@@ -58,6 +58,23 @@ const sameGeneration: NodeScenario = {
   },
 }
 
+/** a1 loses power while b1 is resynced from it. At its return it meets b1 first, and DRBD calls both replicas Outdated. */
+const sourceReboots: NodeScenario = {
+  name: 'site-source-reboots',
+  run: async (lab) => {
+    await prepareDiskless(lab)
+    const [a1, b1] = [lab.machine('a1'), lab.machine('b1')]
+    const onVolumes = (peer: string): string => VMS.map((vm) => `pvc-${vm}${peer}`).join(' ')
+    await inSatellite(a1, `drbdadm pause-sync ${onVolumes(':b1')}`)
+    await inSatellite(b1, `drbdadm invalidate ${onVolumes('')}`)
+    await a1.powerOff()
+    await lab.until('a1 is fenced', async () => (await taintKeysOf(lab, a1)).includes(FENCED_TAINT_KEY))
+    a1.powerOn()
+    const tookMs = await untilWriting(lab)
+    return `the guests write again ${inSeconds(tookMs)} after the power returned; ${await unfenceAll(lab, [a1])}`
+  },
+}
+
 /** Only DRBD is cut. The test types the commands that `status` and the runbook give. */
 const storageCut: NodeScenario = {
   name: 'site-storage-cut',
@@ -153,4 +170,13 @@ const replicasRebuilt: NodeScenario = {
   },
 }
 
-export const SITE_SCENARIOS = [replicasReboot, sameGeneration, storageCut, snapshotAtCut, hostDies, volumeChanges, replicasRebuilt]
+export const SITE_SCENARIOS = [
+  replicasReboot,
+  sameGeneration,
+  sourceReboots,
+  storageCut,
+  snapshotAtCut,
+  hostDies,
+  volumeChanges,
+  replicasRebuilt,
+]
