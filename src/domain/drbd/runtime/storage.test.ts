@@ -69,9 +69,9 @@ function start({ membership = first, resources = healthy, important = '' } = {})
     isDryRun: false,
     log: { info: ignore, warn: ignore, error: ignore } as unknown as Log,
   })
-  const pass = (ms: number): void => {
+  const pass = (ms: number, stepMs = 500): void => {
     for (const untilMs = node.nowMs + ms; node.nowMs < untilMs; storage.review()) {
-      node.nowMs += 500
+      node.nowMs += stepMs
       node.snapshot = { ...node.snapshot, readAtMs: node.nowMs }
     }
   }
@@ -103,6 +103,18 @@ test('when idle, volumes are reviewed every ten seconds, and reports are still s
   const before = { reviews: node.reviews, sent: sent.length }
   pass(10_000)
   expect([node.reviews - before.reviews, sent.length - before.sent]).toEqual([1, 5])
+})
+
+test.each([
+  { count: 200, when: 'waiting', afterMs: 15_000, reviews: 20 },
+  { count: 2_000, when: 'changing', afterMs: 0, reviews: 10 },
+])('$count volumes without their peer are reviewed $reviews times in ten seconds while $when', ({ count, afterMs, reviews }) => {
+  const resources = Array.from({ length: count }, (_, index) => lost({ ...recorded, name: `r${index}` }))
+  const { node, pass } = start({ resources })
+  pass(afterMs)
+  const before = node.reviews
+  pass(10_000, 100)
+  expect(node.reviews - before).toBe(reviews)
 })
 
 test('a peer’s new report ends the idle period at once', () => {

@@ -51,8 +51,10 @@ export interface StorageOptions extends KnowledgeOptions {
 }
 
 const PLAN_EVERY_MS = 300
-/** While single resources keep changing, a review of all follows at this interval for each resource, which bounds its share of the CPU. */
+/** Reviews of all resources are this far apart for each resource, which bounds their share of the CPU. */
 const REVIEW_MS_PER_RESOURCE = 0.5
+/** The same while nothing changes, but a peer is away or a volume waits. A room can stay fenced for days. */
+const WAITING_REVIEW_MS_PER_RESOURCE = 2.5
 /** Longer than any time for which the rules wait on a healthy volume. After it, the same inputs lead to the same results. */
 const AT_REST_AFTER_MS = 12_000
 /** All resources are reviewed this often even at rest. */
@@ -119,18 +121,15 @@ export class StorageRuntime {
   /** Persists the earlier freeze statements, and reports in the new epoch at once. */
   readonly onLearned = (membership: Membership, before: Membership | undefined): void => {
     this.#knowledge.takeMembership(membership, before)
-    this.#reviewAtOnce()
+    this.#reviewAll()
   }
 
   /** Reports changes and advances the plans. It reads nothing, and at rest it looks at no single volume. */
   readonly review = (): void => {
     const nowMs = this.#options.nowMs()
-    const isPlanDue = nowMs - this.#plannedAtMs >= PLAN_EVERY_MS
-    if (isPlanDue) this.#plannedAtMs = nowMs
     const inputs = this.#inputs()
     if (!areIdentical(inputs, this.#unchanged.inputs)) this.#unchanged = { inputs, sinceMs: nowMs }
-    const isAtRest = this.#isHealthy && this.#reviewedAtMs - this.#unchanged.sinceMs >= AT_REST_AFTER_MS
-    if (!isAtRest || nowMs - this.#reviewedAtMs >= AT_REST_REVIEW_MS) return this.#reviewAll(isPlanDue || isAtRest)
+    if (nowMs - this.#reviewedAtMs >= this.#reviewEveryMs()) return this.#reviewAll(nowMs - this.#plannedAtMs >= PLAN_EVERY_MS)
     this.#options.onEvidence(...this.#evidence)
     this.#reviewOnly([])
     this.#sendReport()
@@ -169,8 +168,7 @@ export class StorageRuntime {
     }
   }
 
-  readonly useReplica = (resource: string, by: string): ApprovalReply =>
-    useReplica(this.#knowledge, resource, by, () => this.#reviewAtOnce())
+  readonly useReplica = (resource: string, by: string): ApprovalReply => useReplica(this.#knowledge, resource, by, () => this.#reviewAll())
 
   /** The resources that wait for `use-replica`. */
   readonly awaitingApproval = (): readonly string[] =>
@@ -225,6 +223,12 @@ export class StorageRuntime {
     ]
   }
 
+  #reviewEveryMs(): number {
+    const { length } = this.#resources()
+    if (this.#reviewedAtMs - this.#unchanged.sinceMs < AT_REST_AFTER_MS) return REVIEW_MS_PER_RESOURCE * length
+    return this.#isHealthy ? AT_REST_REVIEW_MS : WAITING_REVIEW_MS_PER_RESOURCE * length
+  }
+
   #isBootOver(): boolean {
     const { process, timings } = this.#options.state()
     return this.#options.nowMs() - process.bootedAtMs >= timings.bootGraceMs
@@ -234,16 +238,11 @@ export class StorageRuntime {
   #onReading(only: readonly string[] | undefined): void {
     const { nowMs, sleep } = this.#options
     const waitMs = this.#reviewedAtMs + REVIEW_MS_PER_RESOURCE * this.#resources().length - nowMs()
-    if (!only || waitMs <= 0) return this.#reviewAtOnce()
+    if (!only || waitMs <= 0) return this.#reviewAll()
     this.#reviewOnly(only)
     if (this.#isReviewScheduled) return
     this.#isReviewScheduled = true
-    void sleep(waitMs).then(() => this.#isReviewScheduled && this.#reviewAtOnce())
-  }
-
-  #reviewAtOnce(): void {
-    this.#plannedAtMs = this.#options.nowMs()
-    this.#reviewAll(true)
+    void sleep(waitMs).then(() => this.#isReviewScheduled && this.#reviewAll())
   }
 
   /** What a change of these resources requires at once: the pause of a writer, the memory of the reading, and the next command. */
@@ -256,7 +255,7 @@ export class StorageRuntime {
     this.#plans.run(names)
   }
 
-  #reviewAll(isPlanDue: boolean): void {
+  #reviewAll(isPlanDue = true): void {
     const { host, nowMs, state, log, onAlarm } = this.#options
     const knowledge = this.#knowledge
     this.#reviews += 1
@@ -271,6 +270,7 @@ export class StorageRuntime {
     this.#options.onEvidence(...this.#evidence)
     if (latest) knowledge.rememberReading(latest, (resource) => this.#returning.isTrusted(resource))
     if (isPlanDue) {
+      this.#plannedAtMs = nowMs()
       if (snapshot.kind === 'known') host.review(snapshot, this.#planFacts())
       this.#plans.run()
     }
