@@ -72,6 +72,7 @@ export const storageBetweenRooms = filtered(
     .join('; '),
 )
 export const toWitness = filtered('witness', 'input', `tcp dport ${WITNESS_PORT} drop`)
+export const roomToWitness = (room: string): Link => filtered('witness', 'input', `iifname ${room} tcp dport ${WITNESS_PORT} drop`)
 /** Connections are refused rather than dropped, so clients return soon after the link heals. */
 const refusedApi = (match: string): Link => filtered('api', 'input', `${match} tcp dport ${API_PORT} reject with tcp reset`)
 export const toApiServer = (room: string): Link => refusedApi(`iifname ${room}`)

@@ -2,8 +2,10 @@
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { FENCED_TAINT_KEY } from '../../../../src/domain/failover/fence/names.ts'
+import { stretched } from '../../../support/timing.ts'
 import { upgradeWith } from '../lab/install.ts'
-import { betweenRooms, storageBetweenRooms } from '../lab/network.ts'
+import type { Machine } from '../lab/machines.ts'
+import { betweenRooms, roomToWitness, storageBetweenRooms } from '../lab/network.ts'
 import type { Lab } from '../lab/real-nodes.ts'
 import { createPool, inSatellite, isInSync, linstor } from '../piraeus/linstor-volumes.ts'
 import { VMS } from '../vm/disks.ts'
@@ -96,27 +98,41 @@ const storageCut: NodeScenario = {
   },
 }
 
+/** From the moment when DRBD froze a volume during its snapshot until the agent paused its pod, by the node's own clock. */
+async function pauseDelaysMs({ shell }: Machine): Promise<readonly number[]> {
+  const kernel = (await shell('journalctl -k -o short-unix --no-pager | grep "user -> user,fencing"')).split('\n')
+  const agent = (await shell('grep -h "pausing the pods of" /var/log/pods/roomfence_*/*/*.log')).split('\n')
+  return VMS.map((vm) => {
+    const frozenMs = 1_000 * Number.parseFloat(kernel.findLast((line) => line.includes(`pvc-${vm}`)) ?? '')
+    const pauses = agent.filter((line) => line.includes(`pvc-${vm}`)).map((line) => Date.parse(/"time":"(.*?)"/.exec(line)?.[1] ?? ''))
+    const pausedMs = Math.min(...pauses.filter((atMs) => atMs > frozenMs - 1_000))
+    assert.ok(Number.isFinite(pausedMs), `the pod of ${vm} was not paused`)
+    return pausedMs - frozenMs
+  })
+}
+
 /** LINSTOR's two commands for a snapshot surround a link cut. The second one thaws the writers of the room that loses. */
 const snapshotAtCut: NodeScenario = {
   name: 'site-snapshot-at-cut',
   run: async (lab) => {
     const b2 = await prepareDiskless(lab)
-    const onVolumes = (command: string) => inSatellite(b2, `drbdadm ${command} all`)
-    await onVolumes('suspend-io')
-    const result = await timedFailOver(lab, b2, ['storage'], async () => {
-      await betweenRooms.cut()
-      await inSatellite(b2, `sh -c 'until [ $(drbdsetup status | grep -c user,fencing) = ${VMS.length} ]; do sleep 0.1; done'`)
-      await onVolumes('resume-io')
-    })
-    await betweenRooms.heal()
-    return `${result}; ${await unfenceAll(lab, machinesIn(lab, b2.room))}`
+    // Room b has to lose the cut.
+    const witness = roomToWitness(b2.room)
+    await inSatellite(b2, 'drbdadm suspend-io all')
+    // One shell waits and resumes, so that the snapshot ends before the node's permit does.
+    const untilFrozen = `minors=$(drbdadm sh-minor all); until [ $(drbdsetup status | grep -c user,fencing) = ${VMS.length} ]; do sleep 0.1; done`
+    const resumed = inSatellite(b2, `sh -c '${untilFrozen}; sleep 1; for minor in $minors; do drbdsetup resume-io $minor; done'`)
+    const result = await timedFailOver(lab, b2, ['storage'], () => Promise.all([witness.cut(), betweenRooms.cut(), resumed]))
+    await Promise.all([witness.heal(), betweenRooms.heal()])
+    const delays = (await pauseDelaysMs(b2)).map(inSeconds).join(' and ')
+    return `the pods were paused ${delays} after the freeze; ${result}; ${await unfenceAll(lab, machinesIn(lab, b2.room))}`
   },
 }
 
 const hostDies: NodeScenario = {
   name: 'site-host-dies',
   run: async (lab) => {
-    await upgradeWith(lab, '--set config.timings.detectHostMs=6000')
+    await upgradeWith(lab, `--set config.timings.detectHostMs=${stretched(6_000)}`)
     await lab.workstation.type('kubectl -n roomfence rollout status daemonset roomfence --timeout=5m')
     await prepareDiskless(lab)
     const b1 = lab.machine('b1')
@@ -151,6 +167,33 @@ const volumeChanges: NodeScenario = {
   },
 }
 
+/** Restores a snapshot with the calls of linstor-csi: one replica first. It can be expanded only once the second one is there. */
+const snapshotRestored: NodeScenario = {
+  name: 'site-snapshot-restored',
+  run: async (lab) => {
+    await prepareDiskless(lab)
+    const a1 = lab.machine('a1')
+    const untilInSync = () => lab.until('the replicas are in sync', () => isInSync(a1))
+    const expand = () => linstor('resource-definitions/restored/volume-definitions/0', { size_kib: 3 * EXTRA_KIB }, 'PUT')
+    return undisturbed(lab, async () => {
+      await linstor('resource-groups/group-block/spawn', { resource_definition_name: 'source', volume_sizes: [EXTRA_KIB] })
+      await untilInSync()
+      await inSatellite(a1, `sh -ec 'printf marker | dd of=$(drbdadm sh-dev source) conv=fsync'`)
+      await linstor('resource-definitions/source/snapshots', { name: 'nightly' })
+      await linstor('resource-definitions', { resource_definition: { name: 'restored', resource_group_name: 'group-block' } })
+      await linstor('resource-definitions/source/snapshot-restore-volume-definition/nightly', { to_resource: 'restored' })
+      await linstor('resource-definitions/source/snapshot-restore-resource/nightly', { to_resource: 'restored', nodes: ['a1'] })
+      await assert.rejects(expand, /UpToDate/)
+      await linstor('resource-definitions/restored/autoplace', {})
+      await untilInSync()
+      await expand()
+      await untilInSync()
+      assert.equal(await inSatellite(lab.machine('b1'), `sh -ec 'head -c 6 $(drbdadm sh-dev restored)'`), 'marker')
+      for (const path of ['restored', 'source/snapshots/nightly', 'source']) await linstor(`resource-definitions/${path}`, {}, 'DELETE')
+    })
+  },
+}
+
 /** b1 dies for good, and its replicas are rebuilt on b2. They must count when a1 is lost. No scenario can follow this one. */
 const replicasRebuilt: NodeScenario = {
   name: 'site-replicas-rebuilt',
@@ -178,5 +221,6 @@ export const SITE_SCENARIOS = [
   snapshotAtCut,
   hostDies,
   volumeChanges,
+  snapshotRestored,
   replicasRebuilt,
 ]
