@@ -29,12 +29,12 @@ const slowFiles = [
   'src/domain/drbd/survivor.{laws,takeover}.test.ts',
   'src/testbed/stand-ins/{cluster/node-lifecycle,nodes/*,storage/kernel*}.test.ts',
 ]
-const quickSimulations = ['test/simulation/{scenarios,remembered}.test.ts']
+const scenarioFile = 'test/simulation/scenarios.test.ts'
 const otherSuites = ['test/simulation/**', 'test/e2e/{cluster,demo,docs,power,takeover,ui}/**', 'test/e2e/pod/*.test.ts']
 
 /** These start first, in this order, so that no long file is left to run alone at the end. */
 const longFiles = Object.entries({
-  simulation: ['directed', 'scenario-mutations', 'scenarios', 'remembered', 'simulation'],
+  simulation: ['directed', 'scenario-mutations', 'remembered', 'simulation'],
   'integration/agent': ['alert-commands', 'reinstallation', 'two-versions', 'on-host', 'copied-state'],
   'e2e/cluster': ['failover', 'admission', 'control-plane', 'planned-work', 'failover-rules'],
   'e2e/takeover': ['rooms-lost', 'readiness'],
@@ -95,8 +95,17 @@ export default defineConfig({
     projects: [
       { test: { ...inProcess, ...native, name: 'unit', include: ['{src,test}/**/*.test.ts'], exclude: [...otherSuites, ...slowFiles] } },
       { test: { ...inProcess, env, name: 'integration', include: slowFiles, sequence: { groupOrder: 5 } } },
-      { test: { ...simulated, name: 'scenarios', include: quickSimulations, ...besideMainJob } },
-      { test: { ...simulated, name: 'simulation', include: ['test/simulation/**/*.test.ts'], exclude: quickSimulations } },
+      // One worker runs a whole file, so each core gets a project with half of the scenarios.
+      ...[0, 1].map((half) => ({
+        test: {
+          ...simulated,
+          ...besideMainJob,
+          name: `scenarios-${half}`,
+          include: [scenarioFile],
+          env: { ...env, SCENARIO_HALF: String(half) },
+        },
+      })),
+      { test: { ...simulated, name: 'simulation', include: ['test/simulation/**/*.test.ts'], exclude: [scenarioFile] } },
       { test: { ...withDemo, name: 'main-job', include: ['test/e2e/demo/main-job.test.ts'], ...besideMainJob } },
       { test: { ...withDemo, name: 'demo', include: filesOf('plays', 'docs', 'seen'), sequence: { groupOrder: 3 } } },
       {

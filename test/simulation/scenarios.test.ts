@@ -9,9 +9,10 @@ import { findScenario, type Scenario } from '../../src/testbed/sim/run/scenarios
 import { expectToHold } from './scenario-holds.ts'
 
 const isUpdating = process.env['UPDATE_SCENARIOS'] === '1' && process.env['CI'] !== 'true'
+const names = scenarioNames().filter((_, index) => index % 2 === Number(process.env['SCENARIO_HALF']))
 
 describe('scenario', () => {
-  it.each(scenarioNames())('%s holds', async (name) => {
+  it.each(names)('%s holds', async (name) => {
     const [scenario] = findScenario(name)
     const log = await expectToHold(scenario as Scenario)
     const expected = new URL(`../scenarios/${name}/log.expect`, import.meta.url)
@@ -20,7 +21,7 @@ describe('scenario', () => {
     expect(log).toBe(readFileSync(expected, 'utf8'))
   })
 
-  it.each(scenarioNames())('%s describes its failure, its expected outcome and its source', (name) => {
+  it.each(names)('%s describes its failure, its expected outcome and its source', (name) => {
     const page = readFileSync(new URL(`../scenarios/${name}/README.md`, import.meta.url), 'utf8')
     expect(page).toMatch(/\*\*Must happen\*\*: [^]*\*\*Re-enacts\*\*: /)
   })
