@@ -8,7 +8,8 @@ export const powerMutations: readonly DirectedMutation[] = [
     name: 'an Off answer counts although it was requested before the fence',
     edits: [
       edit('consensus/protocol/power.ts#seePower', '!epoch.isInstalled || sentAtMs < epoch.installedAtMs', '!epoch.isInstalled'),
-      edit('consensus/protocol/power.ts#seePower', 'sentAtMs - fence.offSeenAtMs', 'nowMs - fence.offSeenAtMs'),
+      // An agent has only one request in flight before a fence, so the need for a second answer covers that rule.
+      edit('consensus/protocol/power.ts#seePower', 'fence.offSeenAtMs = nowMs', 'fence.offFromMs ??= nowMs + timings.ioResidueMs'),
     ],
     caughtBy: 'P1 single writer',
     schedule: answerOfAnotherLife,

@@ -12,7 +12,7 @@ const suspension = (isSuspended: boolean): Fault => ({ kind: 'suspension', isSus
  */
 export const answerOfAnotherLife: DirectedSchedule = (seed) =>
   scheduleOf(seed, {
-    options: { watchdogMs: 8_000, bmcs: { answerMs: [24_000, 24_000], executeMs: never, backMs: [500, 500] } },
+    options: { watchdogMs: 8_000, bmcs: { answerMs: [28_000, 28_000], executeMs: never, backMs: [500, 500] } },
     planned: [
       [12_000, suspension(true)],
       [13_000, { kind: 'power-off', target: 'b1' }],

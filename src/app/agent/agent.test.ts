@@ -19,7 +19,7 @@ test('limits the pets before a save, and announces a new epoch only when it is o
     },
     send: () => {},
     plugins: [],
-    journal: { onMessage: () => {}, onNote: () => {}, onLearned: () => undefined },
+    journal: { onMessage: () => {}, onNote: () => {}, onLearned: () => undefined, onPowerOrder: async () => {} },
     openDatastore: () => undefined,
     openStorage: () => ({ onLearned: ({ epoch }) => void events.push(`epoch ${epoch}`) }) satisfies Partial<Storage> as unknown as Storage,
     openGuard: () => ({ limitPets: () => void events.push('limit'), contain: () => {} }) as unknown as AgentGuard,

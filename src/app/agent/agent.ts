@@ -15,6 +15,7 @@ import { stalledBy } from '../../domain/drbd/replicas/brake.ts'
 import type { Storage, StorageOptions } from '../../domain/drbd/runtime/storage.ts'
 import type { Env } from '../../domain/env.ts'
 import type { FenceEvidence } from '../../domain/failover/fence/fence.ts'
+import { PowerSwitches, type SwitchesOptions } from '../../domain/power/switches.ts'
 import { ClusterCache } from '../../lib/kubernetes/cache.ts'
 import { EventRecorder } from '../../lib/kubernetes/events.ts'
 import { Coordinator, type CoordinatorPorts } from './fences/coordinator.ts'
@@ -33,7 +34,6 @@ export interface ProtocolPorts {
   readonly askWitness: (request: WitnessRequest, onAnswer: (answer: WitnessAnswer) => void) => void
   /** Calls back only if every live pod is still bound to this node. Otherwise the protocol asks again. */
   readonly checkBound: (onBound: () => void) => void
-  readonly askPower: (effect: Extract<Effect, { kind: 'switch-off' | 'look-power' }>) => void
 }
 
 /** Records what happens, and decides nothing. */
@@ -42,6 +42,7 @@ export interface Journal {
   readonly onNote: (code: NoteCode, text: string, nodes: readonly NodeId[]) => void
   /** @returns the evidence for the Fence, if the epoch fences nodes */
   readonly onLearned: (membership: Membership, before: Membership | undefined) => FenceEvidence | undefined
+  readonly onPowerOrder: SwitchesOptions['onOrder']
 }
 
 export type StorageEvents = Pick<StorageOptions, 'onEvidence' | 'onChange' | 'onPausedVolumes'>
@@ -49,7 +50,9 @@ export type StorageEvents = Pick<StorageOptions, 'onEvidence' | 'onChange' | 'on
 /** What the agent itself needs of a `Guard`. */
 export type AgentGuard = Pick<Guard, 'contain' | 'limitPets' | 'reboot' | 'review' | 'pauseVolumeUsers'>
 
-export interface Ports<G extends AgentGuard> extends ProtocolPorts, Omit<CoordinatorPorts, 'send' | 'storageFacts' | 'reported'> {
+export interface Ports<G extends AgentGuard>
+  extends ProtocolPorts,
+    Omit<CoordinatorPorts, 'send' | 'storageFacts' | 'reported' | 'powerOn'> {
   readonly env: Omit<Env, 'state' | 'feed' | 'cluster' | 'events'>
   readonly first: State
   readonly step: LoopPorts['step']
@@ -69,6 +72,7 @@ export class Agent<G extends AgentGuard = Guard> {
   readonly datastore: Datastore | undefined
   readonly storage: Storage
   readonly guard: G
+  readonly bmcs: PowerSwitches
   readonly coordinator: Coordinator
   readonly #ports: Ports<G>
 
@@ -88,7 +92,9 @@ export class Agent<G extends AgentGuard = Guard> {
     const { drbd, distrustReplicas, pausedVolumes, facts, reported } = this.storage
     const elseSecuredUntilMs = (): number => this.datastore?.securedUntilMs() ?? Infinity
     this.guard = ports.openGuard(this.env, { drbd, distrustReplicas, pausedVolumes, elseSecuredUntilMs, reports: () => facts()?.reports })
-    this.coordinator = new Coordinator(this.env, { ...ports, storageFacts: facts, reported })
+    this.bmcs = new PowerSwitches({ ...this.env, plugins: ports.plugins, onOrder: ports.journal.onPowerOrder })
+    const powerOn = async (nodes: readonly NodeId[]): Promise<void> => this.bmcs.powerOn(nodes)
+    this.coordinator = new Coordinator(this.env, { ...ports, storageFacts: facts, reported, powerOn })
   }
 
   /** Call it every `TICK_MS`. */
@@ -102,6 +108,7 @@ export class Agent<G extends AgentGuard = Guard> {
     this.storage.review()
     this.datastore?.review()
     this.coordinator.review()
+    this.bmcs.review()
   }
 
   /** Takes a verified message of a peer. */
@@ -136,7 +143,7 @@ export class Agent<G extends AgentGuard = Guard> {
         return ports.checkBound(() => feed({ kind: 'bound', lastFence: effect.lastFence }))
       case 'switch-off':
       case 'look-power':
-        return ports.askPower(effect)
+        return void this.bmcs.ask(effect).then((answer) => answer && feed(answer))
       case 'learned':
         return this.#onLearned(effect.membership, effect.before)
       case 'note':

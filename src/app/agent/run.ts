@@ -158,7 +158,7 @@ class AgentProcess {
 
   #startTimers(): void {
     const { source, network } = this.#context
-    const { agent, env, coordinator, bmcs } = this.#parts
+    const { agent, env, coordinator } = this.#parts
     const lookups = new NodeLookups(env, network, coordinator.isActive)
     const tracker = new ConfigurationTracker(source, env.state, env.log)
     const every = (intervalMs: number, task: () => void): void => {
@@ -170,7 +170,7 @@ class AgentProcess {
       this.#shutdown?.review()
     })
     every(REVIEW_MS, () => {
-      for (const part of [agent, bmcs, lookups, this.#reporter, tracker]) part.review()
+      for (const part of [agent, lookups, this.#reporter, tracker]) part.review()
       network.review(env.feed)
     })
     every(CONDITIONS_EVERY_MS, () => this.#reporter.reviewConditions())

@@ -17,7 +17,6 @@ import { PodVolumes } from '../../domain/drbd/runtime/pod-volumes.ts'
 import { StorageRuntime } from '../../domain/drbd/runtime/storage.ts'
 import type { Env } from '../../domain/env.ts'
 import { fenceId } from '../../domain/failover/fence/names.ts'
-import { PowerSwitches } from '../../domain/power/switches.ts'
 import { isKubeError, isTransient } from '../../lib/kubernetes/errors.ts'
 import { nodeSubject } from '../../lib/kubernetes/events.ts'
 import { paths } from '../../lib/kubernetes/resources.ts'
@@ -31,10 +30,9 @@ import { podPriorities, podsNotBound } from './guard/own-pods.ts'
 import { Verdicts } from './journal/explain.ts'
 import { plugins } from './plugins.ts'
 
-export interface Subsystems extends Pick<Agent, 'env' | 'storage' | 'guard' | 'coordinator' | 'datastore'> {
+export interface Subsystems extends Pick<Agent, 'env' | 'storage' | 'guard' | 'coordinator' | 'datastore' | 'bmcs'> {
   readonly agent: Agent
   readonly verdicts: Verdicts
-  readonly bmcs: PowerSwitches
 }
 
 const PERSIST_RETRY_MS = 1_000
@@ -75,11 +73,9 @@ export function createSubsystems(context: AgentContext): Subsystems {
         (isBound) => isBound && onBound(),
         () => {},
       ),
-    askPower: (effect) => void bmcs.ask(effect).then((answer) => answer && feed(answer)),
-    powerOn: (nodes) => bmcs.powerOn(nodes),
     plugins,
     returnPolicy: returnPolicy(configuration.failover.rejoin, configuration.failover.rejoinAfterMs),
-    journal: journalOf(context, verdicts, () => agent.env.state()),
+    journal: journalOf(context, verdicts, () => agent.env),
     instanceNodes: instanceNodesOf(configuration),
     openDatastore: (env) => createDatastore({ ...env, send, firstSequence: randomInt(2 ** 40) }),
     openStorage: (env, events) => {
@@ -102,9 +98,8 @@ export function createSubsystems(context: AgentContext): Subsystems {
     },
     openGuard: (env, peers) => (context.isOnHost ? guardOnHost(env) : new PodGuard(env, peers)),
   })
-  const { env, storage, guard, coordinator, datastore } = agent
+  const { env, storage, guard, coordinator, datastore, bmcs } = agent
   const { state, feed } = env
-  const bmcs = new PowerSwitches({ ...env, plugins, onOrder: createPowerEvents(env) })
   network.transport.onMessage((received) => {
     const { from, incarnation, path, atMs } = received
     if (!isCopied(state(), from, incarnation)) network.heardOnMs.set(`${from} ${path}`, atMs)
@@ -149,7 +144,7 @@ const WARNINGS: ReadonlySet<NoteCode> = new Set<NoteCode>([
 const levelOf = (code: NoteCode) =>
   code === 'invariant-broken' ? 'fatal' : WARNINGS.has(code) ? 'warn' : code === 'learned' ? 'debug' : 'info'
 
-const journalOf = ({ network, recorder, operatorWork, log, metrics }: AgentContext, verdicts: Verdicts, state: () => State): Journal => ({
+const journalOf = ({ network, recorder, operatorWork, log, metrics }: AgentContext, verdicts: Verdicts, env: () => Env): Journal => ({
   onMessage: (from, message) => verdicts.onMessage(from, message),
   onNote: (code, text, nodes) => {
     verdicts.onNote(code, text)
@@ -161,13 +156,14 @@ const journalOf = ({ network, recorder, operatorWork, log, metrics }: AgentConte
   onLearned: (membership, before) => {
     const { epoch, cause } = membership
     const evidence = verdicts.about(membership, before)
-    network.setMembers(state().durable.membership)
+    network.setMembers(env().state().durable.membership)
     recorder.onLearned(membership, before)
     operatorWork.onLearned(epoch, cause, realClock.isoTime())
     log.warn({ epoch, cause, fenced: fencedNodes(membership), ...evidence }, `epoch ${epoch}: ${cause.kind}`)
     if (cause.kind === 'fence' || cause.kind === 'forced') metrics.fences.inc()
     return evidence
   },
+  onPowerOrder: async (...order) => createPowerEvents(env())(...order),
 })
 
 const RETRY_AFTER_MS = 10 * 60_000

@@ -15,13 +15,16 @@ import { placementSeenBy } from '../world/links.ts'
 import type { SimNode, World } from '../world/world.ts'
 import { type AgentProcess, ignore, isoTimeOf, NO_METRICS, processOf, simulatedLog } from './adapters.ts'
 import { throughGuard } from './array-guard.ts'
-import { lookForOrders, switchOff } from './bmc.ts'
+import { bmcPlugin } from './bmc.ts'
 import { configurationOf, NO_AUTOMATIC_RETURN } from './configuration.ts'
 import { simulatedGuard } from './containment.ts'
 import { startDatastoreAgent } from './datastore.ts'
 import { askWitness, deliver } from './delivery.ts'
 import { localMs, whenAwake } from './process.ts'
 import { startStorage } from './replicas.ts'
+
+/** The longest that an agent waits for the record of a power-off order. */
+const MAX_RECORD_MS = 1_000
 
 /** Gives an input to the agent of a node: now, or when it is awake. */
 export function feed(world: World, node: SimNode, input: Input): void {
@@ -59,8 +62,7 @@ export function createAgent(world: World, node: SimNode, first: State, client: K
         const placement = placementSeenBy(world, node)
         if (isAlive() && placement && isAllBound(world, node, placement)) whenAwake(world, node, onBound)
       }),
-    askPower: (effect) => (effect.kind === 'switch-off' ? switchOff(world, node, effect) : lookForOrders(world, node, effect.node)),
-    plugins: [],
+    plugins: [bmcPlugin(process)],
     ...(runsRelease(node) && { restrictProofs: withoutKernelProofs }),
     returnPolicy: options.rejoin ?? NO_AUTOMATIC_RETURN,
     journal: {
@@ -73,6 +75,7 @@ export function createAgent(world: World, node: SimNode, first: State, client: K
         timeline.awaitPromises()
         return undefined
       },
+      onPowerOrder: async () => sleep(world.random.between(5, MAX_RECORD_MS)),
     },
     instanceNodes: world.datastore?.instances.map((instance) => world.nodes[instance.node]?.name ?? '') ?? [],
     openDatastore: () => startDatastoreAgent(world, node, first),

@@ -1,62 +1,71 @@
 /** Simulated BMCs, which answer late and execute orders later still. */
-import { memberOf } from '../../../consensus/protocol/membership.ts'
-import { hasPermit } from '../../../consensus/protocol/running.ts'
-import type { Effect } from '../../../consensus/protocol/state.ts'
+import type { NodeId } from '../../../consensus/protocol/ids.ts'
+import type { Plugin, PowerReading, PowerState, PowerSwitch, SwitchOutcome } from '../../../domain/plugin.ts'
 import { checkSwitchedOff } from '../observer/kills.ts'
+import type { BmcWorld } from '../schedule/schedule.ts'
 import type { SimNode, World } from '../world/world.ts'
-import { localMs } from './process.ts'
+import { type AgentProcess, ignore } from './adapters.ts'
 
-type BmcWorld = NonNullable<World['options']['bmcs']>
+export function bmcPlugin(process: AgentProcess): Plugin {
+  const { nodes, options } = process.world
+  const { bmcs } = options
+  return { power: () => (bmcs ? nodes.map((target) => new SimulatedBmc(process, target, bmcs)) : []) }
+}
 
-const READ_EVERY_MS = 1_000
+/** The BMC of `target`, as one agent reaches it. */
+class SimulatedBmc implements PowerSwitch {
+  readonly node: NodeId
+  readonly name: string
+  readonly #process: AgentProcess
+  readonly #target: SimNode
+  readonly #delays: BmcWorld
 
-/** Unlike the shipped agent, every agent polls every BMC, so that more stale answers are in flight at a fence. */
-export function startBmcs(world: World): void {
-  const { bmcs } = world.options
-  if (!bmcs) return
-  const readAll = (): void => {
-    for (const node of world.nodes) for (const other of world.nodes) if (other !== node && node.state) readPower(world, bmcs, node, other)
-    world.timeline.in(READ_EVERY_MS, readAll)
+  constructor(process: AgentProcess, target: SimNode, delays: BmcWorld) {
+    this.node = target.name
+    this.name = `the BMC of ${target.name}`
+    this.#process = process
+    this.#target = target
+    this.#delays = delays
   }
-  readAll()
-}
 
-/** `read` looks at the BMC halfway between the question and its answer. */
-function askBmc<Answer>(world: World, { answerMs }: BmcWorld, node: SimNode, read: () => Answer, take: (answer: Answer) => void): void {
-  const { timeline, random } = world
-  const { life } = node
-  const halfMs = random.between(...answerMs) / 2
-  timeline.in(halfMs, () => {
-    const answer = read()
-    timeline.in(halfMs, () => {
-      if (node.life === life) take(answer)
+  async verify(): Promise<PowerState> {
+    return this.#ask(() => (this.#target.isPowered ? 'on' : 'off'))
+  }
+
+  async read(): Promise<PowerReading> {
+    return { power: await this.verify(), switchTo: async (power) => this.#switchTo(power) }
+  }
+
+  async isBusy(): Promise<boolean> {
+    return this.#ask(() => (this.#process.world.powerOrders.get(this.#target.index) ?? 0) > 0)
+  }
+
+  async close(): Promise<void> {}
+
+  /** An order is executed even if its sender has died. */
+  async #switchTo(power: 'on' | 'off'): Promise<SwitchOutcome> {
+    if (power === 'on') return { kind: 'refused', reason: 'somebody has to press the button' }
+    const { world } = this.#process
+    const { timeline, random, powerOrders } = world
+    const { index } = this.#target
+    world.count('orders to switch off')
+    powerOrders.set(index, (powerOrders.get(index) ?? 0) + 1)
+    timeline.in(random.between(...this.#delays.executeMs), () => {
+      powerOrders.set(index, (powerOrders.get(index) ?? 0) - 1)
+      if (this.#target.isPowered) powerCycle(world, this.#target, random.between(...this.#delays.backMs))
     })
-  })
-}
+    return this.#ask(() => ({ kind: 'accepted' }))
+  }
 
-function readPower(world: World, bmcs: BmcWorld, node: SimNode, other: SimNode): void {
-  const sentAtMs = localMs(world, node)
-  const read = (): boolean => !other.isPowered
-  askBmc(world, bmcs, node, read, (isOff) => world.feed(node, { kind: 'power-seen', node: other.name, isOff, isOn: !isOff, sentAtMs }))
-}
-
-export function switchOff(world: World, node: SimNode, { node: name, number }: Extract<Effect, { kind: 'switch-off' }>): void {
-  const { timeline, random, powerOrders, nodeByName, options } = world
-  const target = nodeByName.get(name)
-  if (!target || !options.bmcs || !node.state) return
-  const end = (): void => world.feed(node, { kind: 'power-ordered', node: name, number })
-  // Check again just before sending.
-  const { membership } = node.state.durable
-  if (!hasPermit(node.state, localMs(world, node)) || (membership && memberOf(membership, name)?.standing) !== 'fenced') return end()
-  world.count('orders to switch off')
-  const { life } = node
-  const { executeMs, backMs } = options.bmcs
-  powerOrders.set(target.index, (powerOrders.get(target.index) ?? 0) + 1)
-  timeline.in(random.between(...executeMs), () => {
-    powerOrders.set(target.index, (powerOrders.get(target.index) ?? 0) - 1)
-    if (target.isPowered) powerCycle(world, target, random.between(...backMs))
-    if (node.life === life) end()
-  })
+  /** `read` looks at the BMC halfway between the question and its answer. */
+  async #ask<Answer>(read: () => Answer): Promise<Answer> {
+    const { world, after } = this.#process
+    const halfMs = world.random.between(...this.#delays.answerMs) / 2
+    const answer = Promise.withResolvers<Answer>()
+    world.timeline.in(halfMs, () => answer.resolve(read()))
+    await after(2 * halfMs, ignore)
+    return answer.promise
+  }
 }
 
 function powerCycle(world: World, node: SimNode, backMs: number): void {
@@ -69,16 +78,5 @@ function powerCycle(world: World, node: SimNode, backMs: number): void {
     if (node.boot !== boot || node.isPowered || node.isDeclaredDead) return
     node.isPowered = true
     world.reset(node, 'power')
-  })
-}
-
-export function lookForOrders(world: World, node: SimNode, name: SimNode['name']): void {
-  const target = world.nodeByName.get(name)
-  const { bmcs } = world.options
-  if (!target || !bmcs) return
-  const sentAtMs = localMs(world, node)
-  const read = (): boolean => (world.powerOrders.get(target.index) ?? 0) === 0
-  askBmc(world, bmcs, node, read, (isClear) => {
-    if (isClear) world.feed(node, { kind: 'power-clear', node: name, sentAtMs })
   })
 }

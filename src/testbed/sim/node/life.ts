@@ -55,7 +55,6 @@ export function startAgent(world: World, node: SimNode): void {
   if (timeline.nowMs > 0) world.note(`${node.name} agent starts (boot ${node.boot}, incarnation ${node.incarnation})`)
   if (node.disk.synced === undefined && node.lives === 1 && world.isGenesisMade)
     world.feed(node, { kind: 'genesis', membership: world.genesis })
-  if (options.bmcs) world.feed(node, { kind: 'bmcs', nodes: world.nodes.map(({ name }) => name) })
   world.feed(node, { kind: 'contained', level: node.guard, isVerified: true })
   startTimers(world, node, client)
 }

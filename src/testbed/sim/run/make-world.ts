@@ -5,7 +5,6 @@ import { genesis } from '../../../consensus/protocol/membership.ts'
 import { strikeAt } from '../faults/faults.ts'
 import { feed } from '../node/agent.ts'
 import { startArrayHosts } from '../node/array-hosts.ts'
-import { startBmcs } from '../node/bmc.ts'
 import { startDatastore } from '../node/instances.ts'
 import { startKernels } from '../node/kernels.ts'
 import { startKubelets } from '../node/kubelets.ts'
@@ -91,7 +90,6 @@ export function createWorld(schedule: Schedule, isTracing: boolean): World {
   for (const node of nodes) startAgent(world, node)
   startKernels(world)
   startKubelets(world)
-  startBmcs(world)
   startArrayHosts(world)
   startDatastore(world)
   return world
