@@ -72,6 +72,18 @@ export async function isInSync(machine: Machine): Promise<boolean> {
 export const createPool = (node: string, name: string): Promise<unknown> =>
   linstor(`nodes/${node}/storage-pools`, { storage_pool_name: name, provider_kind: 'LVM', props: { 'StorDriver/StorPoolName': name } })
 
+/** Only thin pools have snapshots. They use the space that the block volume leaves free. */
+export async function createThinGroup(lab: Lab, name: string): Promise<void> {
+  if ((await linstor<{ name: string }[]>('resource-groups')).some((group) => group.name === name)) return
+  for (const node of ['a1', 'b1']) {
+    await lab.machine(node).shell('modprobe dm-thin-pool')
+    await inSatellite(lab.machine(node), `lvcreate --thinpool ${name} --size 32M --poolmetadataspare n pool-block`)
+    const props = { 'StorDriver/StorPoolName': `pool-block/${name}` }
+    await linstor(`nodes/${node}/storage-pools`, { storage_pool_name: name, provider_kind: 'LVM_THIN', props })
+  }
+  await linstor('resource-groups', { name, select_filter: { place_count: 2, storage_pool_list: [name], replicas_on_different: [ZONE] } })
+}
+
 /** @param isZoned whether the group has `replicasOnDifferent`. Without it, LINSTOR adds a tie-breaker if there is a third node. */
 export async function createVolumes(lab: Lab, images: readonly SharedDisk[], isZoned: boolean): Promise<void> {
   await lab.until('LINSTOR answers', async () => Array.isArray(await linstor('nodes')))

@@ -7,7 +7,7 @@ import { upgradeWith } from '../lab/install.ts'
 import type { Machine } from '../lab/machines.ts'
 import { betweenRooms, roomToWitness, storageBetweenRooms } from '../lab/network.ts'
 import type { Lab } from '../lab/real-nodes.ts'
-import { createPool, inSatellite, isInSync, linstor } from '../piraeus/linstor-volumes.ts'
+import { createPool, createThinGroup, inSatellite, isInSync, linstor } from '../piraeus/linstor-volumes.ts'
 import { VMS } from '../vm/disks.ts'
 import { prepareDiskless } from './diskless.ts'
 import { stalledBy, timedFailOver } from './drbd.ts'
@@ -175,12 +175,13 @@ const snapshotRestored: NodeScenario = {
     const a1 = lab.machine('a1')
     const untilInSync = () => lab.until('the replicas are in sync', () => isInSync(a1))
     const expand = () => linstor('resource-definitions/restored/volume-definitions/0', { size_kib: 3 * EXTRA_KIB }, 'PUT')
+    await createThinGroup(lab, 'thin')
     return undisturbed(lab, async () => {
-      await linstor('resource-groups/group-block/spawn', { resource_definition_name: 'source', volume_sizes: [EXTRA_KIB] })
+      await linstor('resource-groups/thin/spawn', { resource_definition_name: 'source', volume_sizes: [EXTRA_KIB] })
       await untilInSync()
       await inSatellite(a1, `sh -ec 'printf marker | dd of=$(drbdadm sh-dev source) conv=fsync'`)
       await linstor('resource-definitions/source/snapshots', { name: 'nightly' })
-      await linstor('resource-definitions', { resource_definition: { name: 'restored', resource_group_name: 'group-block' } })
+      await linstor('resource-definitions', { resource_definition: { name: 'restored', resource_group_name: 'thin' } })
       await linstor('resource-definitions/source/snapshot-restore-volume-definition/nightly', { to_resource: 'restored' })
       await linstor('resource-definitions/source/snapshot-restore-resource/nightly', { to_resource: 'restored', nodes: ['a1'] })
       await assert.rejects(expand, /UpToDate/)
