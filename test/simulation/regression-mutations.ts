@@ -37,7 +37,7 @@ export const regressionMutations: readonly DirectedMutation[] = [
   },
   {
     name: 'a diskless node connects a returning replica before the newest replica has',
-    edits: [edit('domain/drbd/replicas/views.ts#mayBeRead', '!isDiskless(resource) &&', '')],
+    edits: [edit('domain/drbd/replicas/views.ts#readsFromPeers', 'isDiskless(resource) ||', '')],
     caughtBy: 'P4 no stale start',
     schedule: disklessBetweenReplicas,
   },

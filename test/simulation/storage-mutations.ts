@@ -124,7 +124,7 @@ export const storageMutations: readonly ScenarioMutation[] = [
   },
   {
     name: 'a writer whose disk failed connects any returning replica',
-    edits: [edit('domain/drbd/replicas/views.ts#mayBeRead', '&& !isDetached(resource)', '')],
+    edits: [edit('domain/drbd/replicas/views.ts#readsFromPeers', '|| isDetached(resource)', '')],
     scenario: 'older-replica-beside-failed-disk',
   },
   {

@@ -142,7 +142,11 @@ export const ruleMutations = [
     "'Primary' || isDiskless(resource)": "'Primary'",
   }),
   ...caughtBy('src/domain/drbd/runtime/plans', 'domain/drbd/runtime/plans.ts#Plans', { 'this.#plannedIn !== epoch': 'false' }),
-  ...caughtBy(NEXT_STEP, 'domain/drbd/replicas/views.ts#isInGrace', { 'nowMs - learnedAtMs < GRACE_MS': 'false' }),
+  ...caughtBy(NEXT_STEP, 'domain/drbd/replicas/views.ts#isInGrace', {
+    'nowMs - learnedAtMs < GRACE_MS': 'false',
+    '!readsFromPeers(resource) ||': '',
+    '!readsFromPeers(resource)': 'true',
+  }),
   ...caughtBy(NEXT_STEP, 'domain/drbd/tie-breaker.ts#planTieBreakerLeaving', { 'leaving.has(one.peer)': 'false' }),
   ...caughtBy(NEXT_STEP, 'domain/drbd/removal.ts#mayBeRemoved', {
     'isDisklessPeer(connection) &&': '',

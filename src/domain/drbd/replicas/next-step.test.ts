@@ -85,6 +85,13 @@ describe('fenced peers that have returned and killed their workloads', () => {
     expect(nextStep(factsWith(['b1'], refused), snapshotOf(refused), refused)).toMatchObject({ kind: 'run', isFree: true })
   })
 
+  test('stay connected at the start of an epoch, unless this node would read from one that it has not admitted', () => {
+    const facts = { ...factsWith(['b1'], writer), reports: NO_REPORTS, ordered: () => new Set<string>(), learnedAtMs: 2_000 }
+    const diskless: Resource = { ...writer, volumes: writer.volumes.map((one) => ({ ...one, diskState: 'Diskless', isClient: true })) }
+    expect(planned(facts, writer)).not.toMatch(/^disconnect/)
+    expect(planned(facts, diskless)).toBe('disconnect vm-03 1 --force')
+  })
+
   test('delay the thaw by a ping timeout if they are lost again', () => {
     const facts = factsWith(['b2'], frozen)
     expect([2_900, 3_000].map((nowMs) => planned({ ...facts, nowMs }, frozen))).toEqual(['wait', 'resume-io 1002'])

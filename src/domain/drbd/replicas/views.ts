@@ -106,17 +106,19 @@ export const isIdle = (facts: PlanFacts, membership: Membership, resource: strin
   reportOn(facts, membership, resource, node)?.every(({ isPrimary }) => !isPrimary) === true
 
 /**
- * A new epoch voids all reports. A peer that is shutting down, or that was already reconnected, stays connected meanwhile if DRBD shows it as Secondary:
- * a forced disconnect would freeze the writer.
+ * A new epoch voids all reports. A peer that has killed its workloads stays connected meanwhile if DRBD shows it as Secondary: a forced
+ * disconnect would freeze the writer, and hide a skipped replica. A node that reads from that peer must have admitted it before.
  */
-const isInGrace = ({ state, ordered, learnedAtMs, nowMs }: PlanFacts, { name, connections }: Resource, node: NodeId): boolean =>
+const isInGrace = ({ state, ordered, learnedAtMs, nowMs }: PlanFacts, resource: Resource, node: NodeId): boolean =>
   nowMs - learnedAtMs < GRACE_MS &&
-  connections.some(({ peer, connectionState, peerRole }) => peer === node && connectionState === 'Connected' && peerRole === 'Secondary') &&
-  (ordered(name).has(node) || leavingNodes(state, nowMs).has(node))
+  resource.connections.some((one) => one.peer === node && one.connectionState === 'Connected' && one.peerRole === 'Secondary') &&
+  (!readsFromPeers(resource) || ordered(resource.name).has(node) || leavingNodes(state, nowMs).has(node))
+
+const readsFromPeers = (resource: Resource): boolean => isDiskless(resource) || isDetached(resource)
 
 /** A node without a disk reads from any peer that calls itself UpToDate. A returning replica must therefore be current, or have met one that is. */
 function mayBeRead(facts: PlanFacts, membership: Membership, resource: Resource, node: NodeId): boolean {
-  if (!isDiskless(resource) && !isDetached(resource)) return true
+  if (!readsFromPeers(resource)) return true
   // This agent has admitted the replica, and every write since has gone to it. It stays the newest if its source loses its disk.
   const isWrittenTo = resource.role === 'Primary' && resource.connections.some((one) => one.peer === node && isConnectedUpToDate(one))
   if (isWrittenTo && facts.ordered(resource.name).has(node)) return true
