@@ -10,6 +10,7 @@ import { parse } from 'yaml'
 import type { AgentStatus } from '../../../src/app/agent/queries/status.ts'
 import { readAgent } from '../../../src/app/agent/requests/client.ts'
 import { statusText } from '../../../src/app/cli/status.ts'
+import { fullName } from '../../../src/domain/failover/fence/names.ts'
 import type { Incident } from '../../../src/domain/failover/outcome/losses.ts'
 import type { CheckResult } from '../../../src/report/check.ts'
 import type { Overview } from '../../../src/report/conditions/overview.ts'
@@ -148,9 +149,31 @@ interface Expected {
   /** The default is all. */
   readonly nodes?: readonly string[]
   readonly panels: Readonly<Record<string, readonly unknown[]>>
+  /** The right edge of the dashboard's timeline, for the nodes that are not green. */
+  readonly timeline?: Readonly<Record<string, string>>
+  /** The VMs that have not returned. */
+  readonly down?: readonly string[]
 }
 
-async function expectEverywhere(name: string, { answer, firstLine, verdicts, failing, nodes, panels }: Expected): Promise<void> {
+const rowsOf = async (title: string) => (await tableRows(scraping.instant, title)).filter((row) => row['Cluster'] === 'demo')
+
+async function expectTablesAndTimeline({ nodes = ['a1'], timeline = {}, down = [] }: Expected): Promise<void> {
+  const { losses, protection } = (await surfacesOf(nodes[0] ?? '')).status
+  const cells = async (title: string, ...columns: readonly string[]) =>
+    (await rowsOf(title)).map((row) => columns.map((column) => row[column]).join(' ')).sort()
+  expect(await cells('VMs that have not returned', 'VM')).toEqual(down.map((name) => `${DEMO_NAMESPACE}/${name}`))
+  expect(await cells('Fences', 'Fence', 'VMs restarted', 'VMs down')).toEqual(
+    losses.fences.map(({ fence, counts }) => `${fence} ${counts.running} ${counts.down}`).sort(),
+  )
+  const unprotected = protection?.vms.filter(({ state }) => state === 'unprotected') ?? []
+  expect(await cells('VMs that would stay down', 'VM')).toEqual(unprotected.map(fullName).sort())
+  const rows = await timelineRows(scraping.query, 'Nodes')
+  for (const node of demo.rooms.nodes.keys())
+    expect(rows[`demo room-${node[0]} ${node}`]?.at(-1), node).toBe(timeline[node] ?? 'votes (green)')
+}
+
+async function expectEverywhere(name: string, expected: Expected): Promise<void> {
+  const { answer, firstLine, verdicts, failing, nodes, panels } = expected
   const isVm = (writer: string): boolean => demo.vms.some((vm) => vm.name === writer)
   await vi.waitFor(async () => {
     for (const node of nodes ?? demo.rooms.nodes.keys()) {
@@ -174,6 +197,7 @@ async function expectEverywhere(name: string, { answer, firstLine, verdicts, fai
     }
     expect(await page.evaluate('document.querySelector("h1").textContent')).toBe(WORDS[answer])
     expect(await statPanels(scraping.instant)).toMatchObject(panels)
+    await expectTablesAndTimeline(expected)
   }, SOON)
   for (const node of nodes ?? demo.rooms.nodes.keys())
     await expectPage(addresses.get(node) ?? '', ({ word, source, lead, rows }) => {
@@ -207,7 +231,10 @@ const HEALTHY: Expected = {
   failing: [],
   panels: { Rooms: rooms('runs (green)', 'runs (green)'), 'May it be lost now?': rooms('yes (green)', 'yes (green)'), ...NONE_STOPPED },
 }
+const B_FENCED = { b1: 'fenced (red)', b2: 'fenced (red)' }
+const B_SILENT = { b1: 'SILENT (orange)', b2: 'SILENT (orange)' }
 const FAILED_OVER: Expected = {
+  timeline: B_FENCED,
   answer: 'ok',
   firstLine: /^NOW: room-b is fenced\. VMs: \d+ running/,
   verdicts: ['no', 'yes'],
@@ -255,6 +282,7 @@ test('every surface shows a node in maintenance', async () => {
   await expectEverywhere('maintenance', {
     ...HEALTHY,
     nodes: ['a1', 'a2', 'b1'],
+    timeline: { b2: 'in maintenance (blue)' },
     firstLine: /^NOW: b2 is in maintenance\./,
     verdicts: ['no', 'yes'],
     failing: ['RoomNotSurvivable'],
@@ -275,6 +303,7 @@ test('every surface shows a silent room while fencing is suspended, and then the
     firstLine: /^NOW: room-b has been silent for \d+ s and is not fenced\. VMs: .*\d+ frozen, 0 running/,
     verdicts: ['no', 'no'],
     failing: ['PeerSilent', 'RoomNotSurvivable'],
+    timeline: B_SILENT,
     panels: { Rooms: rooms('runs (green)', 'SILENT (red)'), ...SOME_STOPPED },
   })
   await demo.stopWitness()
@@ -284,6 +313,7 @@ test('every surface shows a silent room while fencing is suspended, and then the
     firstLine: /^NOW: room-a is paused.* room-b has been silent .* The witness does not answer\. VMs: .*\d+ paused, 0 running/,
     verdicts: ['unknown', 'unknown'],
     failing: ['NoPermit', 'PeerSilent', 'WitnessUnavailable'],
+    timeline: { a1: 'PAUSED (red)', a2: 'PAUSED (red)', ...B_SILENT },
     panels: {
       Rooms: rooms('PAUSED (red)', 'SILENT (red)'),
       'May it be lost now?': rooms('unknown (gray)', 'unknown (gray)'),
@@ -303,6 +333,10 @@ test('after fencing is resumed, the incident has the whole stall of the survivin
     expect(Math.max(...(metrics.match(/(?<=^roomfence_vm_stall_seconds\S+ )\S+/gm) ?? []).map(Number)), node).toBeGreaterThan(15)
     expect(Math.max(...(incident?.stalls.map(({ seconds }) => seconds) ?? [])), node).toBeGreaterThan(15)
   }
+  const marks = /suspended fencing[^]*last sign of life[^]*resumed fencing[^]*fence-\d+: b1, b2 fenced/
+  await expect.poll(async () => page.evaluate('document.querySelector(".events").textContent'), SOON).toMatch(marks)
+  for (const words of [[], ['--published', '--kubeconfig', join(directory, KUBECONFIG)]])
+    await expect.poll(async () => (await runCommand(demo, 'a2', ['explain', '--html', ...words])).lines.join(), SOON).toMatch(marks)
   await controls.powerOn(B)
   // This is the room's second loss within minutes, so an un-fence without --force would wait for the flapping back-off.
   const nodes = nodesIn(controls, B)
@@ -324,7 +358,7 @@ test('every surface shows a room that is short of capacity', async () => {
     panels: { 'May it be lost now?': rooms('yes (green)', 'no (orange)'), 'VMs not protected': [expect.stringMatching(/\(orange\)$/)] },
   })
   await expect
-    .poll(async () => (await tableRows(scraping.instant, 'VMs that would stay down')).filter((row) => row['Cluster'] === 'demo'), SOON)
+    .poll(async () => rowsOf('VMs that would stay down'), SOON)
     .toEqual([{ Cluster: 'demo', VM: `${DEMO_NAMESPACE}/${PINNED}`, Room: B, Reason: 'NoPlace' }])
 })
 
@@ -336,6 +370,8 @@ test('every surface shows a VM that stays down', async () => {
     firstLine: /^NOW: room-b is fenced\. VMs: 1 DOWN, \d+ running/,
     verdicts: ['no', 'yes'],
     failing: ['VmDown', 'RoomNotSurvivable'],
+    timeline: B_FENCED,
+    down: [PINNED],
     panels: { 'VMs not running': ['demo: 1 (red)'] },
   })
   await savePicture('page-no', 390, 1_500)
@@ -355,7 +391,6 @@ test('the dashboard keeps two clusters apart', async () => {
 })
 
 test("the dashboard's tables name the VM that is down, and its fence", async () => {
-  const rowsOf = async (title: string) => (await tableRows(scraping.instant, title)).filter((row) => row['Cluster'] === 'demo')
   const down = await rowsOf('VMs that have not returned')
   expect(down).toMatchObject([{ VM: `${DEMO_NAMESPACE}/${PINNED}`, State: 'down', Reason: 'Unschedulable' }])
   const fences = await rowsOf('Fences')
