@@ -51,7 +51,8 @@ interface Frame {
 
 async function framesOf({ targets, transformations, fieldConfig }: Panel, query: Query, clusters: string): Promise<readonly Frame[]> {
   const results = await Promise.all(targets.map(async ({ expr }) => query(filled(expr, clusters))))
-  // The table format of the Prometheus data source: one text field for each label, and the value.
+  // The table format of the Prometheus data source: the time, one text field for each label, and the value.
+  // All queries of a panel have the same time. It is the only key for a merge if one of them has no result.
   const tables = results.map((samples, index) => {
     const labels = Object.keys(samples[0]?.metric ?? {}).map((name) => ({
       name,
@@ -61,7 +62,11 @@ async function framesOf({ targets, transformations, fieldConfig }: Panel, query:
     const name = targets.length === 1 ? 'Value' : `Value #${targets[index]?.refId}`
     const config = { color: { mode: 'thresholds' }, ...fieldConfig.defaults }
     return library.toDataFrame({
-      fields: [...labels, { name, type: 'number', config, values: samples.map(({ value }) => Number(value[1])) }],
+      fields: [
+        { name: 'Time', type: 'time', values: samples.map(() => 0) },
+        ...labels,
+        { name, type: 'number', config, values: samples.map(({ value }) => Number(value[1])) },
+      ],
     })
   })
   let frames = rxjs.of(tables)
