@@ -153,20 +153,22 @@ interface Expected {
   readonly timeline?: Readonly<Record<string, string>>
   /** The VMs that have not returned. */
   readonly down?: readonly string[]
+  /** Without a majority no agent coordinates, so none exports the fences or counts the VMs' protection. */
+  readonly hasCoordinator?: false
 }
 
 const rowsOf = async (title: string) => (await tableRows(scraping.instant, title)).filter((row) => row['Cluster'] === 'demo')
 
-async function expectTablesAndTimeline({ nodes = ['a1'], timeline = {}, down = [] }: Expected): Promise<void> {
+async function expectTablesAndTimeline({ nodes = ['a1'], timeline = {}, down = [], hasCoordinator }: Expected): Promise<void> {
   const { losses, protection } = (await surfacesOf(nodes[0] ?? '')).status
   const cells = async (title: string, ...columns: readonly string[]) =>
     (await rowsOf(title)).map((row) => columns.map((column) => row[column]).join(' ')).sort()
   expect(await cells('VMs that have not returned', 'VM')).toEqual(down.map((name) => `${DEMO_NAMESPACE}/${name}`))
   expect(await cells('Fences', 'Fence', 'VMs restarted', 'VMs down')).toEqual(
-    losses.fences.map(({ fence, counts }) => `${fence} ${counts.running} ${counts.down}`).sort(),
+    hasCoordinator === false ? [] : losses.fences.map(({ fence, counts }) => `${fence} ${counts.running} ${counts.down}`).sort(),
   )
   const unprotected = protection?.vms.filter(({ state }) => state === 'unprotected') ?? []
-  expect(await cells('VMs that would stay down', 'VM')).toEqual(unprotected.map(fullName).sort())
+  if (hasCoordinator !== false) expect(await cells('VMs that would stay down', 'VM')).toEqual(unprotected.map(fullName).sort())
   const rows = await timelineRows(scraping.query, 'Nodes')
   for (const node of demo.rooms.nodes.keys())
     expect(rows[`demo room-${node[0]} ${node}`]?.at(-1), node).toBe(timeline[node] ?? 'votes (green)')
@@ -314,6 +316,7 @@ test('every surface shows a silent room while fencing is suspended, and then the
     verdicts: ['unknown', 'unknown'],
     failing: ['NoPermit', 'PeerSilent', 'WitnessUnavailable'],
     timeline: { a1: 'PAUSED (red)', a2: 'PAUSED (red)', ...B_SILENT },
+    hasCoordinator: false,
     panels: {
       Rooms: rooms('PAUSED (red)', 'SILENT (red)'),
       'May it be lost now?': rooms('unknown (gray)', 'unknown (gray)'),
