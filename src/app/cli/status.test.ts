@@ -120,3 +120,12 @@ test('prints no epoch, permit, proof or command while a failover needs no operat
   expect(statusText(status, true)).toContain('not yet known to have stopped')
   expect(statusText(status, false)).not.toMatch(/epoch|permit|proves|confirm-dead/)
 })
+
+test('an agent that has not read the VMs yet does not advise confirm-dead, but one without an API server does', () => {
+  const lost = { membership: fencing(first, 'b1', 'b2'), silentMs: { b1: 9_000, b2: 9_000 } }
+  const reading = watched({ ...lost, shell: { lossesProblem: 'the VMs have not been read yet' } })
+  expect(reading.overview.answer).toBe('unknown')
+  expect(statusText(reading, false)).not.toContain('confirm-dead')
+  const cutOff = watched({ ...lost, isApiReachable: false, shell: { api: { isReachable: false, failure: 'timeout' } } })
+  expect(statusText(cutOff, false)).toContain('confirm-dead')
+})

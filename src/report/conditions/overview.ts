@@ -254,10 +254,12 @@ const isRoomOut = ({ rooms }: Site): boolean => rooms.some(({ state }) => state 
 export function otherConditions({ answer, steps, site }: Overview, conditions: readonly Condition[], hasDetails: boolean) {
   const isStated = ({ id, next }: Condition): boolean =>
     id === 'RoomNotSurvivable' || id === 'FailoverRunning' || steps.some((step) => step.next === next)
+  // In the first second of a failover, an agent may still be reading the VMs.
+  const isReading = answer === 'unknown' && !conditions.some(({ id }) => id === 'ApiUnreachable')
   // While a failover needs no operator, these would read like orders.
   const isDetail = ({ id, severity }: Condition): boolean =>
     id === 'ProofPending'
-      ? answer === 'wait' || severity === 'info'
+      ? answer === 'wait' || isReading || severity === 'info'
       : answer === 'wait' && isRoomOut(site) && (id === 'AwaitingUnfence' || (id === 'VolumeNotice' && severity === 'info'))
   return conditions.filter((one) => !isStated(one) && (hasDetails || !isDetail(one)))
 }
