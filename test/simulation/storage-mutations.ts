@@ -103,8 +103,23 @@ export const storageMutations: readonly ScenarioMutation[] = [
   },
   {
     name: 'a diskless writer waits for a verdict that its own absence prevents',
-    edits: [edit('domain/drbd/replicas/views.ts#mayBeRead', '|| isOutdatedByWriter(others)', '')],
+    edits: [edit('domain/drbd/replicas/views.ts#mayBeRead', '|| isOutdatedByWriter(others, ends)', '')],
     scenario: 'source-reboots-during-a-resync',
+  },
+  {
+    name: 'a diskless writer relies on a connected replica whose disk has failed',
+    edits: [edit('domain/drbd/replicas/views.ts#isOutdatedByWriter', '|| isDetachedPeer(one)', '')],
+    scenario: 'last-replica-reboots-beside-a-failed-disk',
+  },
+  {
+    name: 'a diskless writer relies on a connected replica that was skipped',
+    edits: [edit('domain/drbd/replicas/views.ts#isOutdatedByWriter', '|| isSkipped(one)', '')],
+    scenario: 'source-reboots-before-a-repair',
+  },
+  {
+    name: 'a restarted agent does not watch the marks',
+    edits: [edit('domain/drbd/skipped.ts#writerReturnAfter', 'known.markedKib === undefined', 'false')],
+    scenario: 'agent-restarts-before-the-writer-resumes',
   },
   {
     name: 'freeze mode is stated for connections without it',

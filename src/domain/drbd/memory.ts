@@ -107,16 +107,16 @@ const NOTHING_KNOWN: PeerMemory = {
 export function remember(memory: ReplicaMemory, reading: Reading): ReplicaMemory {
   const { resource, hasGivenUp } = reading
   const next = new Map<string, PeerMemory>()
-  const hasWriterReturned = resource.connections.some(
-    (one) => one.peerRole === 'Primary' && isDisklessPeer(one) && (memory.get(one.peer) ?? NOTHING_KNOWN).lostAtMs !== undefined,
-  )
+  const writers = resource.connections.filter((one) => one.peerRole === 'Primary' && isDisklessPeer(one))
+  const hasReturned = writers.some(({ peer }) => (memory.get(peer) ?? NOTHING_KNOWN).lostAtMs !== undefined)
+  const writer = hasReturned ? 'returned' : writers.length > 0 ? 'connected' : undefined
   for (const connection of resource.connections) {
     const { peer, connectionState } = connection
     const known = memory.get(peer) ?? (connectionState === 'Connected' ? NOTHING_KNOWN : undefined)
     if (known === undefined) continue
     const end = connectionState === 'Connected' ? whileConnected(known, peer, reading) : whileAway(known, peer, reading)
     const isReported = reading.statementOf(peer)?.isSkipped === true
-    const gap = rememberGap(known, resource, connection, { isReported, hasWriterReturned, nowMs: reading.readAtMs })
+    const gap = rememberGap(known, resource, connection, { isReported, writer, nowMs: reading.readAtMs })
     next.set(peer, Object.assign({}, end, gap))
   }
   for (const [peer, known] of memory)

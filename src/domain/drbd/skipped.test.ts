@@ -4,6 +4,7 @@ import { quietView, readingOf, recordedStatus, remembered } from '../../../test/
 import { alarmsOf } from './alarms.ts'
 import { type ReplicaMemory, remember } from './memory.ts'
 import type { Connection, PeerVolume, Resource } from './model.ts'
+import { planRepair } from './skipped.ts'
 import { planSurvivor } from './survivor.ts'
 
 /** b2 is the diskless writer. a1 has marked a block for b1. */
@@ -66,6 +67,8 @@ describe('a write of a returning diskless node that reached one of two connected
 
 describe('a replica that is away while a diskless node returns and writes', () => {
   const missed = [...writerReturns(marked(276)), marked(280)]
+  const waitingForBitmap = withB1({}, { replicationState: 'WFBitMapS', peerDiskState: 'Outdated' })
+  const minute = (resource: Resource) => Array.from({ length: 61 }, () => resource)
 
   test('raises no alarm yet', () => {
     expect([gapAfter(missed), alarmsOf(away, new Set(), keptAfter(...missed).memory.get(away.name))]).toEqual(['expected', []])
@@ -75,7 +78,8 @@ describe('a replica that is away while a diskless node returns and writes', () =
     ['returns as UpToDate', [inSync], 'peer'],
     ['returns as Outdated', [withB1({}, { peerDiskState: 'Outdated', outOfSyncKib: 0 })], 'peer'],
     ['returns after a promotion without a write', [{ ...withoutWriter(away), role: 'Primary' as const }, withoutWriter(inSync)], 'peer'],
-    ['is exchanging bitmaps', [withB1({}, { replicationState: 'WFBitMapS', peerDiskState: 'Outdated' })], 'expected'],
+    ['sends no bitmap', [waitingForBitmap], 'peer'],
+    ['is resynced after the exchange of bitmaps', [waitingForBitmap, withB1({ resyncs: 1 }, { outOfSyncKib: 0 })], undefined],
     ['returns without its disk', [withB1({}, { peerDiskState: 'Diskless' })], 'expected'],
     ['is being resynced', [withB1({}, { replicationState: 'SyncSource', peerDiskState: 'Inconsistent' })], undefined],
     ['misses a write after its resync', [withB1({ resyncs: 1 }, { outOfSyncKib: 0 }), withB1({ resyncs: 1 }, {})], 'peer'],
@@ -88,9 +92,34 @@ describe('a replica that is away while a diskless node returns and writes', () =
     expect(gapAfter([inSync], false, rebooted(keptAfter(...missed)).memory.get(away.name))).toBe('peer')
   })
 
+  test('is noticed by an agent that starts after the writer has returned', () => {
+    expect(gapAfter([marked(276), marked(280)], false, remembered(['b1', 'b2'], { lostAtMs: undefined }))).toBe('expected')
+  })
+
+  test('is noticed if it left after the writer returned, and the writer resumes much later', () => {
+    expect(gapAfter([...writerReturns(inSync), ...minute(marked(0)), marked(4)])).toBe('expected')
+  })
+
+  test('is noticed if DRBD marks the blocks only after its return, or after the loss of the writer', () => {
+    const alone = [...writerReturns(marked(0)), ...minute(marked(0))]
+    expect([gapAfter([...alone, inSync, complete]), gapAfter([...alone, writerLost(marked(4))])]).toEqual(['peer', 'expected'])
+  })
+
+  test('is not assumed from the blocks that are marked in a second outage', () => {
+    expect(gapAfter([...writerReturns(inSync), marked(0), writerLost(marked(276)), marked(276), inSync])).toBeUndefined()
+  })
+
   test('is left to DRBD if the writer never lost this node', () => {
     expect(gapAfter([inSync, marked(4), marked(280), inSync])).toBeUndefined()
   })
+})
+
+test('a replica whose resync is refused disconnects, so that its peer stops waiting for a bitmap', () => {
+  const plan = (isRefused: boolean) => planRepair(lacking, new Map([['a1', { gap: 'hidden' }]]), 0, () => isRefused)
+  expect([plan(false), plan(true)]).toMatchObject([
+    { command: { kind: 'invalidate' } },
+    { command: { kind: 'disconnect-force', peer: 'a1' } },
+  ])
 })
 
 describe('a frozen diskless writer that has regained one replica', () => {

@@ -28,15 +28,24 @@ export interface GapMemory {
   readonly ownResyncs?: number
   readonly peerResyncs?: number
   readonly markedKib?: number
-  /** When a diskless writer reconnected, and the blocks that were marked before. Those mean nothing: both ends mark some at its loss. */
-  readonly writerReturn?: { readonly atMs: number; readonly markedKib: number } | undefined
+  readonly writerReturn?: WriterReturn | undefined
+}
+
+/** From the return of a diskless writer on, blocks that are marked for the peer are writes that it has missed. */
+interface WriterReturn {
+  /** When the writer returned, or the peer was last away. */
+  readonly atMs: number
+  /** These marks mean nothing: a replica that loses the writer marks its recent writes, which the peer may have too. */
+  readonly markedKib: number
+  /** The peer has been away ever since. */
+  readonly isAlone: boolean
 }
 
 export interface GapReading {
   /** The peer reports that it skipped this replica. */
   readonly isReported: boolean
-  /** A diskless Primary has reconnected since the previous reading. */
-  readonly hasWriterReturned: boolean
+  /** The diskless Primary, if one is connected. `returned`: it was not connected at the previous reading. */
+  readonly writer: 'returned' | 'connected' | undefined
   readonly nowMs: number
 }
 
@@ -71,7 +80,8 @@ export function rememberGap(known: GapMemory, resource: Resource, connection: Co
   const isResyncing = isTarget || isPeerTarget
   const markedKib = connection.volumes.reduce((sum, { outOfSyncKib = 0 }) => sum + outOfSyncKib, 0)
   // If the resync ends before the writer connects to the peer, DRBD leaves out the writes in between as well.
-  const afterResync = !isTarget && (known.writerReturn ?? known.gap) !== undefined ? { atMs: nowMs, markedKib: 0 } : undefined
+  const afterResync =
+    !isTarget && (known.writerReturn ?? known.gap) !== undefined ? { atMs: nowMs, markedKib: 0, isAlone: false } : undefined
   const writerReturn = isResyncing ? afterResync : writerReturnAfter(known, connection, markedKib, reading)
   let { gap, hasDiverged } = known
   if (gap === 'peer' ? isTarget && !isPeerTarget : lacksWrites(known) && isWrittenWithout(resource, connection)) hasDiverged = true
@@ -86,25 +96,35 @@ export function rememberGap(known: GapMemory, resource: Resource, connection: Co
   return { gap, hasDiverged, gapChangedAtMs: isChanged ? nowMs : known.gapChangedAtMs, ownResyncs, peerResyncs, markedKib, writerReturn }
 }
 
-function writerReturnAfter(known: GapMemory, connection: Connection, markedKib: number, reading: GapReading): GapMemory['writerReturn'] {
-  const { hasWriterReturned, nowMs } = reading
+function writerReturnAfter(known: GapMemory, connection: Connection, markedKib: number, reading: GapReading): WriterReturn | undefined {
+  const { writer, nowMs } = reading
   if (isDisklessPeer(connection)) return undefined
-  const last = hasWriterReturned ? { atMs: nowMs, markedKib: known.markedKib ?? markedKib } : known.writerReturn
-  if (last === undefined || (connection.connectionState === 'Connected' && nowMs - last.atMs > WRITER_RETURN_MS)) return undefined
-  return { atMs: last.atMs, markedKib: Math.min(last.markedKib, markedKib) }
+  const isAway = connection.connectionState !== 'Connected'
+  // A new process does not know whether the writer has just returned.
+  const isNew = writer === 'returned' || (writer === 'connected' && isAway && known.markedKib === undefined)
+  const last = isNew ? { atMs: nowMs, markedKib: known.markedKib ?? markedKib, isAlone: true } : known.writerReturn
+  const isAlone = last?.isAlone === true && isAway
+  // DRBD marks a block seconds after its write, so the time counts from the peer's return.
+  const atMs = isAway ? nowMs : (last?.atMs ?? -Infinity)
+  if (last === undefined || nowMs - atMs > WRITER_RETURN_MS) return undefined
+  return { atMs, markedKib: writer === undefined && !isAlone ? markedKib : Math.min(last.markedKib, markedKib), isAlone }
 }
 
 /** This replica now has writes that the peer lacks, so it must not be called the older one. */
 const isWrittenWithout = (resource: Resource, { connectionState }: Connection): boolean =>
   resource.role === 'Primary' && connectionState !== 'Connected' && !Object.values(resource.suspended).includes(true)
 
-/** DRBD decides on a resync in the handshake. If it finds the same generation at both ends, it clears the marks instead. */
+/**
+ * DRBD decides on a resync in the handshake. If it finds the same generation at both ends, it clears the marks instead, or this end waits
+ * for ever for a bitmap. A normal resync begins with the same wait, and ends the gap before the peer acts on it.
+ */
 const isLeftAlone = (resource: Resource, { connectionState, volumes }: Connection): boolean =>
   connectionState === 'Connected' &&
   hasDisk(resource, 'UpToDate') &&
   volumes.every(
     ({ replicationState, peerDiskState }) =>
-      replicationState === 'Established' && (peerDiskState === 'UpToDate' || peerDiskState === 'Outdated'),
+      replicationState === 'WFBitMapS' ||
+      (replicationState === 'Established' && (peerDiskState === 'UpToDate' || peerDiskState === 'Outdated')),
   )
 
 function observedGap(resource: Resource, connection: Connection, isReported: boolean): GapMemory['gap'] {
@@ -118,8 +138,16 @@ function observedGap(resource: Resource, connection: Connection, isReported: boo
   return hasDisk(resource, 'Outdated') && isConnectedUpToDate(connection) && reachesWriter ? 'here' : undefined
 }
 
-/** Resyncs this replica from a peer that has the missing writes. Undefined if it lacks none, or cannot be resynced now. */
-export function planRepair(resource: Resource, memory: ReadonlyMap<string, GapMemory> | undefined, nowMs: number): NextStep | undefined {
+/**
+ * Resyncs this replica from a peer that has the missing writes. Undefined if it lacks none, or cannot be resynced now.
+ * @param isRefused whether the last command failed on a connection to this peer that is not new
+ */
+export function planRepair(
+  resource: Resource,
+  memory: ReadonlyMap<string, GapMemory> | undefined,
+  nowMs: number,
+  isRefused: (peer: string) => boolean = () => false,
+): NextStep | undefined {
   const source = resource.connections.find((connection) => {
     const known = memory?.get(connection.peer)
     return lacksWrites(known) && isConnectedUpToDate(connection) && nowMs - (known?.gapChangedAtMs ?? -Infinity) >= REPAIR_AFTER_MS
@@ -127,6 +155,13 @@ export function planRepair(resource: Resource, memory: ReadonlyMap<string, GapMe
   if (source === undefined || resource.role !== 'Secondary') return undefined
   if (!resource.volumes.every(({ diskState }) => diskState === 'UpToDate' || diskState === 'Outdated')) return undefined
   const { peer, peerNodeId } = source
+  // A peer that waits for a bitmap refuses the resync until they reconnect.
+  if (isRefused(peer))
+    return {
+      kind: 'run',
+      command: { kind: 'disconnect-force', resource: resource.name, peer, peerNodeId },
+      why: `${peer} refuses the resync`,
+    }
   const minors = resource.volumes.map(({ minor }) => minor)
   return {
     kind: 'run',

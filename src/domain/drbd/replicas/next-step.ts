@@ -26,7 +26,8 @@ export function nextStep(facts: PlanFacts, snapshot: KnownDrbd, resource: Resour
   const step = fencedNodes(membership).includes(state.self.node)
     ? planLoser(connectionView(facts, membership, resource))
     : planUnfenced(facts, membership, resource, snapshot)
-  return step.kind === 'run' ? step : (planRepair(resource, kept.memory.get(resource.name), nowMs) ?? step)
+  const isRefused = (peer: string): boolean => facts.hasFailed?.(resource.name) === true && !facts.tried(resource.name).has(peer)
+  return step.kind === 'run' ? step : (planRepair(resource, kept.memory.get(resource.name), nowMs, isRefused) ?? step)
 }
 
 /** The connections whose traffic is blocked, so that `drbdadm adjust` cannot bring them back. */

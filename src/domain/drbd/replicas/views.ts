@@ -8,7 +8,16 @@ import type { State } from '../../../consensus/protocol/state.ts'
 import { entriesFor, type StorageEntry, type StorageReports } from '../../../consensus/wire/storage-report.ts'
 import type { ConnectionView } from '../connections.ts'
 import { optionsOf } from '../freeze-mode.ts'
-import { type Connection, isConnectedUpToDate, isDetached, isDiskless, isDisklessPeer, isKnownBehind, type Resource } from '../model.ts'
+import {
+  type Connection,
+  isConnectedUpToDate,
+  isDetached,
+  isDetachedPeer,
+  isDiskless,
+  isDisklessPeer,
+  isKnownBehind,
+  type Resource,
+} from '../model.ts'
 import type { ShownResource } from '../show.ts'
 import type { SurvivorView } from '../survivor-view.ts'
 import { skippedBy } from '../skipped.ts'
@@ -136,13 +145,14 @@ function mayBeRead(facts: PlanFacts, membership: Membership, resource: Resource,
   // A writer accepts only its own generation, and DRBD finds the newest of the others once they have all met.
   const others = resource.connections.filter((one) => one.peer !== node && !isDisklessPeer(one))
   const haveAllMet = others.every(({ peer }) => hasMet(peer) && reportOn(facts, membership, resource.name, peer) !== undefined)
-  return resource.role === 'Primary' && haveAllMet && (isDetached(resource) || isOutdatedByWriter(others))
+  return resource.role === 'Primary' && haveAllMet && (isDetached(resource) || isOutdatedByWriter(others, ends))
 }
 
-/** DRBD outdates a replica that reaches the writer only through another one. If that one is behind too, none is current until the writer connects. */
-function isOutdatedByWriter(others: readonly Connection[]): boolean {
+/** DRBD outdates a replica that reaches the writer only through another one. If that one lacks data, none is current until the writer connects. */
+function isOutdatedByWriter(others: readonly Connection[], ends: readonly StorageEntry[]): boolean {
   const connected = others.filter(({ connectionState }) => connectionState === 'Connected')
-  return connected.length > 0 && connected.every(isKnownBehind)
+  const isSkipped = ({ peer }: Connection): boolean => ends.some((end) => end.peer === peer && end.isPeerSkipped === true)
+  return connected.length > 0 && connected.every((one) => isKnownBehind(one) || isDetachedPeer(one) || isSkipped(one))
 }
 
 /** DRBD may have closed the connection between two nodes that were fenced together, and neither votes until it is up. */

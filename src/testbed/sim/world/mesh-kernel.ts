@@ -236,7 +236,7 @@ function changeDisk(mesh: Mesh, side: MeshSide, events: MeshEvents): void {
   }
   const isWeak = isOutOfReach(mesh, side)
   if ((side.disk === 'Consistent' || side.disk === 'Outdated') && !isWeak && isNewestOfAll(mesh, side)) side.disk = 'UpToDate'
-  if (side.disk === 'UpToDate' && isWeak) side.disk = 'Outdated'
+  if ((side.disk === 'UpToDate' || side.disk === 'Consistent') && isWeak) side.disk = 'Outdated'
   else if (side.disk === 'Outdated' && !isWeak) {
     const good = linkedPeers(mesh, side).find(({ disk }) => disk === 'UpToDate')
     if (!good) return

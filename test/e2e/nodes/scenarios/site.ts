@@ -5,7 +5,7 @@ import { FENCED_TAINT_KEY } from '../../../../src/domain/failover/fence/names.ts
 import { stretched } from '../../../support/timing.ts'
 import { upgradeWith } from '../lab/install.ts'
 import type { Machine } from '../lab/machines.ts'
-import { betweenRooms, roomToWitness, storageBetweenRooms } from '../lab/network.ts'
+import { betweenRooms, roomToWitness, storageBetweenRooms, switchPort } from '../lab/network.ts'
 import type { Lab } from '../lab/real-nodes.ts'
 import { createPool, createThinGroup, inSatellite, isInSync, linstor } from '../piraeus/linstor-volumes.ts'
 import { VMS } from '../vm/disks.ts'
@@ -42,23 +42,25 @@ const replicasReboot: NodeScenario = {
 }
 
 /** b2 loses both replicas, and only b1 returns. DRBD starts no new data generation, so it would not resync a1. */
-const sameGeneration: NodeScenario = {
-  name: 'site-same-generation',
+const sameGeneration = (name: string, isPowerLost: boolean): NodeScenario => ({
+  name,
   run: async (lab) => {
     const b2 = await prepareDiskless(lab)
     const [a1, b1] = [lab.machine('a1'), lab.machine('b1')]
     const towardsWriter = (command: string) => inSatellite(b1, `drbdadm ${command} ${VMS.map((vm) => `pvc-${vm}:b2`).join(' ')}`)
     const stall = await stalledBy(lab, async () => {
       // In the other order, DRBD would outdate b1 through a1.
-      await a1.powerOff()
+      await (isPowerLost ? a1.powerOff() : switchPort('a1').cut())
       await towardsWriter('disconnect --force')
       await lab.until('b2 has no data', async () => (await inSatellite(b2, 'drbdsetup status')).match(/no-data/g)?.length === VMS.length)
       await towardsWriter('connect')
     })
     await sleep(ALONE_MS)
+    // Without a reboot of a1, b1 then waits for a bitmap that never comes.
+    if (!isPowerLost) await switchPort('a1').heal()
     return `${stall}; ${await unfenceAll(lab, [a1])}`
   },
-}
+})
 
 /** a1 loses power while b1 is resynced from it. At its return it meets b1 first, and DRBD calls both replicas Outdated. */
 const sourceReboots: NodeScenario = {
@@ -216,7 +218,8 @@ const replicasRebuilt: NodeScenario = {
 
 export const SITE_SCENARIOS = [
   replicasReboot,
-  sameGeneration,
+  sameGeneration('site-same-generation', true),
+  sameGeneration('site-same-generation-after-a-cut', false),
   sourceReboots,
   storageCut,
   snapshotAtCut,
