@@ -28,7 +28,7 @@ export function statusText(status: AgentStatus, isWide: boolean): string {
     ...rollbackLines(status),
     ...(losses.fences.length === 0 ? lastFenceLines(status) : []),
     ...(lastVeto === null ? [] : [`Last veto here, ${lastVeto.at}: ${lastVeto.text}`]),
-    ...(others.length === 0 ? ['Nothing else to report.'] : ['Conditions:', ...adviceLines(others)]),
+    ...(others.length === 0 ? [`${status.node} has nothing else to report.`] : ['Conditions:', ...adviceLines(others)]),
     ...armingLines(status),
     isWide ? `\n${stringify(rest, { lineWidth: 0 }).trimEnd()}` : 'All fields: roomfence status -o wide',
     '',
