@@ -102,6 +102,6 @@ export const arrayMutations: readonly DirectedMutation[] = [
   twoWriters(
     "the driver's timeout counts although the measured one is longer",
     onArray([roomCut], { vms: 4, array: { homes: [], watchdogs: { b1: 'late', b2: 'late' } } }, { strikes: lastPets }),
-    edit('consensus/protocol/self-reset.ts#resetsAfterMs', '!measured', 'measured'),
+    edit('consensus/protocol/self-reset.ts#resetsAfterMs', '!measured', 'true'),
   ),
 ]

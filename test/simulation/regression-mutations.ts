@@ -3,7 +3,7 @@ import type { Schedule } from '../../src/testbed/sim/schedule/schedule.ts'
 import { edit } from '../support/mutation.ts'
 import { type DirectedMutation, reordered } from './mutant.ts'
 import { rememberedAs } from './remembered.ts'
-import { disklessBetweenReplicas, oldPrimaryOfLastRoom } from './storage-schedules.ts'
+import { disklessBetweenReplicas, oldPrimaryOfLastRoom, skippedDuringRestart } from './storage-schedules.ts'
 
 /** A kept schedule with another order of simultaneous events. */
 function anewAs(name: string, seed: number): Schedule {
@@ -49,7 +49,8 @@ export const regressionMutations: readonly DirectedMutation[] = [
       edit('consensus/protocol/contact.ts#mayStillReturn', 'contact.returnGraceMs > 0', 'false'),
     ],
     caughtBy: 'P3 no self-made outage',
-    ...replayed('hostile 849437726'),
+    // Few orders show it. The 107th is the first.
+    schedule: (seed) => reordered(rememberedAs('hostile 849437726'), 106 + seed),
   },
   {
     name: 'a diskless node’s report that it left a volume counts only once it votes',
@@ -90,7 +91,7 @@ export const regressionMutations: readonly DirectedMutation[] = [
     name: 'a restarted agent relies on the confirmation of a connection that it has not watched',
     edits: [edit('domain/drbd/memory.ts#whileAway', "|| before.confirmation === 'restored'", '')],
     caughtBy: 'P4 no stale start',
-    ...replayed('hostile 208982'),
+    schedule: skippedDuringRestart,
   },
   {
     name: 'a node that shuts down exits before it has announced the epoch of its fence',

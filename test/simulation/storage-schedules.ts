@@ -59,3 +59,16 @@ export const disklessBetweenReplicas: DirectedSchedule = (seed) =>
     untilMs: 22_000,
     isLeftUnrepaired: true,
   })
+
+/** DRBD skips the replica on a1 while its agent restarts. The agent of the writer b1 reports nothing more, and then room b dies. */
+export const skippedDuringRestart: DirectedSchedule = (seed) =>
+  scheduleOf(seed, {
+    options: { vms: 1, isFreezeMode: true, storage: { volumes: [{ home: 'b1', replicas: ['a1', 'b1'] }], hasQuorum: false, upMs: [0, 0] } },
+    planned: [
+      [8_000, { kind: 'storage', target: 'b1', how: 'hang', forMs: 5_000 }, { kind: 'crash', target: 'a1', backMs: 800 }],
+      [8_050, { kind: 'storage', target: 'a1', how: 'skip' }],
+      [9_500, { kind: 'power-off', target: 'b' }],
+    ],
+    untilMs: 25_000,
+    isLeftUnrepaired: true,
+  })

@@ -1,8 +1,20 @@
-/** Controls the thread that pets the watchdog. Adapter. */
+/** The thread that pets the watchdog: its control, and the loop that it runs. Adapter. */
 import { Worker } from 'node:worker_threads'
-import type { PetTask, PetReport } from './pet-worker.ts'
 
-interface PetterOptions {
+export interface PetTask {
+  readonly descriptor: number
+  readonly everyMs: number
+  /** First withhold the pets until the time left in `file` falls, but no longer than `maxWaitMs`. */
+  readonly countdown?: { readonly file: string; readonly maxWaitMs: number } | undefined
+}
+
+/** `begun`: this thread has taken over the petting. */
+export type PetReport =
+  | { readonly kind: 'begun' }
+  | { readonly kind: 'countdown'; readonly isStuck: boolean }
+  | { readonly kind: 'failed'; readonly code: string }
+
+export interface PetterOptions {
   readonly nowMs: () => number
   /** Called with the error code of a failed pet. */
   readonly onFailure: (code: string) => void
@@ -81,4 +93,42 @@ function systemAheadNs(nowMs: () => number): bigint {
     return systemNs - BigInt(Math.ceil(nowMs() * NS_IN_MS))
   })
   return readings.reduce((largest, one) => (one > largest ? one : largest))
+}
+
+// The loop of the thread. `pet-worker.ts` gives it real ports, and the simulator gives it simulated ones.
+
+export interface PetPorts {
+  readonly nowMs: () => number
+  readonly setTimeout: (act: () => void, ms: number) => void
+  /** Whether the deadline of `allowUntil` is still ahead. */
+  readonly mayPetNow: () => boolean
+  readonly pet: (descriptor: number) => void
+  readonly secondsLeft: (file: string) => number
+  readonly report: (message: PetReport) => void
+}
+
+/** A refused pet is retried soon. Otherwise a permit that flaps in step with the pets would cause a reset. */
+const RETRY_MS = 50
+
+/** Checks the deadline immediately before each pet. */
+export function keepPetting({ descriptor, everyMs, countdown }: PetTask, ports: PetPorts): void {
+  const look = (): void => {
+    const mayPet = ports.mayPetNow()
+    if (mayPet) ports.pet(descriptor)
+    ports.setTimeout(look, mayPet ? everyMs : RETRY_MS)
+  }
+  if (!countdown) look()
+  ports.report({ kind: 'begun' })
+  if (!countdown) return
+  if (ports.mayPetNow()) ports.pet(descriptor)
+  const untilMs = ports.nowMs() + countdown.maxWaitMs
+  const read = (before: number): void => {
+    const seconds = ports.secondsLeft(countdown.file)
+    // A driver that cannot be read gives NaN, which says nothing against it.
+    const isStuck = seconds >= before
+    if (isStuck && ports.nowMs() < untilMs) return ports.setTimeout(() => read(seconds), RETRY_MS)
+    look()
+    ports.report({ kind: 'countdown', isStuck })
+  }
+  read(-Infinity)
 }

@@ -1,6 +1,6 @@
 /** The watchdog device: a timer in the kernel or the board that resets this node when it is no longer petted. Adapter. */
 import { spawnSync } from 'node:child_process'
-import { closeSync, constants, openSync, readFileSync, statSync, write, writeSync } from 'node:fs'
+import { closeSync, constants, existsSync, openSync, readFileSync, statSync, write, writeSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import type { Clock } from '../../lib/time/clock.ts'
 import { deviceNumber } from './open-volumes.ts'
@@ -74,7 +74,7 @@ export class Watchdog {
   /** The driver's `WDIOF_*` flags, in hexadecimal; undefined where the kernel does not show them. */
   readonly options: string | undefined
   /** Where the kernel shows the seconds left; not every driver has it. */
-  readonly timeLeftFile: string
+  readonly timeLeftFile: string | undefined
   /** The open device's file descriptor, for the petting thread. */
   readonly descriptor: number
   /** False with `nowayout`: then only a reboot ends it. */
@@ -87,7 +87,7 @@ export class Watchdog {
     this.timeoutMs = timeoutMs
     this.identity = identity
     this.options = options
-    this.timeLeftFile = join(folder, 'timeleft')
+    this.timeLeftFile = existsSync(join(folder, 'timeleft')) ? join(folder, 'timeleft') : undefined
     this.descriptor = descriptor
     this.mayDisarm = mayDisarm
   }

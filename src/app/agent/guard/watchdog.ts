@@ -1,5 +1,4 @@
 /** The watchdog of this node: opened, petted, tested and closed as the protocol allows. Adapter shell. */
-import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { memberOf } from '../../../consensus/protocol/membership.ts'
 import { mayPetUntilMs } from '../../../consensus/protocol/running.ts'
@@ -7,7 +6,7 @@ import { resetsAfterMs } from '../../../consensus/protocol/self-reset.ts'
 import { isOut } from '../../../consensus/protocol/state.ts'
 import { watchdogProblem } from '../../../domain/config/rules.ts'
 import type { Containment } from '../../../domain/containment/containment.ts'
-import { Petter } from '../../../domain/containment/petter.ts'
+import { Petter, type PetterOptions } from '../../../domain/containment/petter.ts'
 import { openWatchdog, type Watchdog, type WatchdogTested, WatchdogTrial } from '../../../domain/containment/watchdog.ts'
 import type { Env } from '../../../domain/env.ts'
 import { messageOf } from '../../../lib/problem.ts'
@@ -19,29 +18,45 @@ interface WatchdogPorts extends Pick<WatchdogContext, 'verifiedAtMs'> {
   readonly isGuest: () => boolean
 }
 
+/** The members of a class, without its private fields. */
+type Members<Class> = Pick<Class, keyof Class>
+
+/** The device, the petting thread, and the file with the last test. The simulator has its own. */
+export interface WatchdogHost {
+  readonly open: () => Members<Watchdog> | undefined
+  readonly startPetter: (options: PetterOptions) => Members<Petter>
+  readonly trial: Members<WatchdogTrial>
+}
+
+const realHost = ({ configuration, state }: Env): WatchdogHost => ({
+  open: () => openWatchdog(configuration.watchdog),
+  startPetter: (options) => new Petter(options),
+  trial: new WatchdogTrial(join(configuration.stateDirectory, 'watchdog-test.json'), state().self.bootId),
+})
+
 const OPEN_RETRY_MS = 5_000
 const PET_EVERY_MS = 500
 /** The time left has a resolution of one second, and half of the timeout must remain as a margin. */
 const MIN_COUNTDOWN_MS = 4_000
 
 export class NodeWatchdog {
-  readonly #env: Env & WatchdogPorts
+  readonly #env: Env & WatchdogPorts & WatchdogHost
   /** Undefined if no watchdog is wanted. */
-  readonly #petter: Petter | undefined
-  readonly #trial: WatchdogTrial
-  #device: Watchdog | undefined
+  readonly #petter: Members<Petter> | undefined
+  readonly #trial: WatchdogHost['trial']
+  #device: Members<Watchdog> | undefined
   /** Why none is stated. */
   #problem: string | undefined
   #isStarted = false
   #triedAtMs = -Infinity
 
-  constructor(env: Env, ports: WatchdogPorts) {
-    const { configuration, state, nowMs, signal, log } = env
-    this.#env = { ...env, ...ports }
+  constructor(env: Env, ports: WatchdogPorts, host = realHost(env)) {
+    const { nowMs, signal, log } = env
+    this.#env = { ...env, ...ports, ...host }
     this.#problem = whyUnwanted(this.#env)
     const onEnd = (error: unknown): void => log.error({ error }, 'the watchdog thread crashed and is being restarted')
-    if (this.#problem === undefined) this.#petter = new Petter({ nowMs, onEnd, onFailure: (reason) => this.#onPetFailure(reason) })
-    this.#trial = new WatchdogTrial(join(configuration.stateDirectory, 'watchdog-test.json'), state().self.bootId)
+    if (this.#problem === undefined) this.#petter = host.startPetter({ nowMs, onEnd, onFailure: (reason) => this.#onPetFailure(reason) })
+    this.#trial = host.trial
     if (this.#trial.measured) log.info(this.#trial.measured, 'the result of the last watchdog test')
     signal.addEventListener('abort', () => void this.#petter?.stop())
   }
@@ -77,7 +92,7 @@ export class NodeWatchdog {
   }
 
   /** Withdraws the watchdog. @returns true if none is left armed */
-  async leave(timeoutMs: number, containment: Containment): Promise<boolean> {
+  async leave(timeoutMs: number, containment: Pick<Containment, 'pause'>): Promise<boolean> {
     const { log } = this.#env
     if (!this.#device) return true
     // Without an acked withdrawal, a timed proof may still rely on the watchdog, so it stays armed.
@@ -133,17 +148,17 @@ export class NodeWatchdog {
     return this.#device ? undefined : 'no watchdog is open here: roomfence check and the log of this agent say why'
   }
 
-  #open(petter: Petter): void {
-    const { configuration, nowMs, log } = this.#env
+  #open(petter: Members<Petter>): void {
+    const { open, nowMs, log } = this.#env
     this.#triedAtMs = nowMs()
     try {
-      const device = (this.#device ??= openWatchdog(configuration.watchdog))
+      const device = (this.#device ??= open())
       if (!device || !mayStateWatchdog(this.#env)) return
       this.#isStarted = true
       this.#problem = undefined
       this.limit()
       const { descriptor, timeoutMs, timeLeftFile, identity } = device
-      const isChecked = timeoutMs >= MIN_COUNTDOWN_MS && existsSync(timeLeftFile)
+      const isChecked = timeoutMs >= MIN_COUNTDOWN_MS && timeLeftFile !== undefined
       const countdown = isChecked ? { file: timeLeftFile, maxWaitMs: timeoutMs / 2 } : undefined
       petter.start({ descriptor, everyMs: Math.min(PET_EVERY_MS, timeoutMs / 5), countdown }, (isStuck) => this.#state(device, isStuck))
       const { tooShort } = this.facts()
@@ -157,7 +172,7 @@ export class NodeWatchdog {
   }
 
   /** A watchdog that fails a check is petted but not stated: it might fire after all, and `watchdog-test` needs it open. */
-  #state(device: Watchdog, isStuck: boolean): void {
+  #state(device: Members<Watchdog>, isStuck: boolean): void {
     const { measured } = this.#trial
     if (!isStuck && !measured?.isSurvived) return this.#env.feed({ kind: 'watchdog', timeoutMs: resetsAfterMs(device, measured) })
     this.#problem = isStuck

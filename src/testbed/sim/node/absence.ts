@@ -14,7 +14,7 @@ export function recordExit(world: World, node: SimNode): void {
   if (reachesApi(world, node)) node.exitedInBoot = node.boot
 }
 
-export function pauseNode(world: World, node: SimNode, why: string): void {
+function pauseNode(world: World, node: SimNode, why: string): void {
   node.guard = 'pause'
   for (const copy of world.copies) if (copy.node === node.index && copy.state === 'running') setCopy(world, copy, 'paused', why)
 }

@@ -1,5 +1,5 @@
 /** The ports of a simulated agent. The observer checks each step, and the adversary may strike between any two effects. */
-import { Agent, type AgentGuard } from '../../../app/agent/agent.ts'
+import { Agent } from '../../../app/agent/agent.ts'
 import type { Durable, Effect, Input, State } from '../../../consensus/protocol/state.ts'
 import { step } from '../../../consensus/protocol/step.ts'
 import type { Proofs } from '../../../domain/failover/fence/proofs.ts'
@@ -12,7 +12,7 @@ import { checkRelease } from '../observer/writers.ts'
 import { isAllBound } from '../world/copies.ts'
 import { writeDisk } from '../world/disk.ts'
 import { placementSeenBy } from '../world/links.ts'
-import type { SimNode, World } from '../world/world.ts'
+import type { SimAgent, SimNode, World } from '../world/world.ts'
 import { type AgentProcess, ignore, isoTimeOf, NO_METRICS, processOf, simulatedLog } from './adapters.ts'
 import { throughGuard } from './array-guard.ts'
 import { bmcPlugin } from './bmc.ts'
@@ -32,11 +32,11 @@ export function feed(world: World, node: SimNode, input: Input): void {
   if (node.state && agent) whenAwake(world, node, () => agent.env.feed(input))
 }
 
-export function createAgent(world: World, node: SimNode, first: State, client: KubeClient): Agent<AgentGuard> {
+export function createAgent(world: World, node: SimNode, first: State, client: KubeClient): SimAgent {
   const process = processOf(world, node)
   const { nowMs, sleep, isAlive } = process
   const { timeline, options } = world
-  const agent: Agent<AgentGuard> = new Agent({
+  const agent: SimAgent = new Agent({
     env: {
       nowMs,
       sleep,

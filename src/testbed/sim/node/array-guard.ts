@@ -1,7 +1,6 @@
 /** What an agent's guard reports in a world with an array, and what a released agent neither sends nor reads. */
 import type { NodeId } from '../../../consensus/protocol/ids.ts'
 import type { Message } from '../../../consensus/protocol/messages.ts'
-import { resetsAfterMs } from '../../../consensus/protocol/self-reset.ts'
 import type { Input } from '../../../consensus/protocol/state.ts'
 import { isSiteInFreezeMode } from '../../../domain/drbd/replicas/site-mode.ts'
 import { runsRelease } from '../observer/array.ts'
@@ -17,7 +16,7 @@ export function inVersionOf(node: SimNode, message: Message): Message {
 const hasWrites = (array: SimArray, node: SimNode): boolean => !runsRelease(node) && dirtyMountsOn(array, node).length > 0
 
 /** @returns undefined where the guard reports nothing */
-export function throughGuard({ array, options }: World, node: SimNode, input: Input): Input | undefined {
+export function throughGuard({ array }: World, node: SimNode, input: Input): Input | undefined {
   if (!array) return input
   if (input.kind === 'message') return { ...input, message: inVersionOf(node, input.message) }
   if (input.kind === 'bound')
@@ -26,10 +25,7 @@ export function throughGuard({ array, options }: World, node: SimNode, input: In
     for (const mount of array.mounts) if (mount.node === node.index && input.level === 'kill') mount.isAlive = false
     return hasWrites(array, node) ? { ...input, isVerified: false, isUnmounting: true } : input
   }
-  const fault = options.array?.watchdogs?.[node.name]
-  if (input.kind !== 'watchdog' || input.timeoutMs === undefined || fault === undefined) return input
-  const driver = { timeoutMs: input.timeoutMs / 2 }
-  return fault === 'late' ? { ...input, timeoutMs: resetsAfterMs(driver, { ...driver, afterMs: input.timeoutMs }) } : undefined
+  return input
 }
 
 export function lookAtVolumes(world: World, array: SimArray, node: SimNode): void {

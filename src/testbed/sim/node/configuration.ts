@@ -7,6 +7,7 @@ const defaults = configurationSchema.parse({
   node: 'simulated',
   paths: [{ name: 'node', listenHost: '127.0.0.1', listenPort: 7000 }],
   keys: { file: '/simulated' },
+  watchdog: { kind: 'device', device: '/simulated', timeoutFile: '/simulated' },
 })
 
 /** A gate that waits for about one start. */
@@ -19,7 +20,7 @@ export const wavesMs = ({ waveSize, vms }: World['options']): number =>
 export const NO_AUTOMATIC_RETURN = returnPolicy({ nodes: 'manual', rooms: 'manual' }, undefined)
 
 export function configurationOf(
-  { options: { waveSize, brakes, unfenceBackoffMs, rejoin = NO_AUTOMATIC_RETURN } }: World,
+  { options: { waveSize, brakes, watchdogMs, unfenceBackoffMs, rejoin = NO_AUTOMATIC_RETURN } }: World,
   node: SimNode,
 ): Configuration {
   // Where nodes return sooner, the back-off for a flapping node shrinks in proportion.
@@ -29,6 +30,7 @@ export function configurationOf(
     node: node.name,
     isDryRun: brakes.isDryRun,
     timings: node.timings,
+    watchdog: watchdogMs === undefined ? { kind: 'none' } : defaults.watchdog,
     failover: {
       ...defaults.failover,
       events: false,

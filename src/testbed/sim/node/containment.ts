@@ -1,7 +1,7 @@
 /** The guard of a simulated agent. */
-import type { AgentGuard } from '../../../app/agent/agent.ts'
 import { CHECK_INTERVAL_MS, Containing, type ContainmentEvents, type PodContainment } from '../../../app/agent/guard/containing.ts'
 import type { GuardPeers } from '../../../app/agent/guard/guard.ts'
+import { NodeWatchdog } from '../../../app/agent/guard/watchdog.ts'
 import type { ContainmentLevel } from '../../../consensus/protocol/process.ts'
 import type { ContainmentResult } from '../../../domain/containment/verification.ts'
 import type { Env } from '../../../domain/env.ts'
@@ -10,23 +10,32 @@ import { checkPause } from '../observer/outage.ts'
 import { isLive } from '../world/copies.ts'
 import { closeMesh } from '../world/mesh.ts'
 import { isOpenOn, vmOfResource } from '../world/volumes.ts'
-import type { Copy, SimNode, World } from '../world/world.ts'
+import type { Copy, SimAgent, SimNode, World } from '../world/world.ts'
 import { type AgentProcess, ignore } from './adapters.ts'
+import { watchdogHost } from './watchdog.ts'
 import { kill, setCopy } from './workloads.ts'
 
-/** The shipped `Containing` on simulated pods. */
-export function simulatedGuard(process: AgentProcess, env: Env, { distrustReplicas, pausedVolumes }: GuardPeers): AgentGuard {
+/** The shipped `Containing` and `NodeWatchdog`, on simulated pods and a simulated device. */
+export function simulatedGuard(
+  process: AgentProcess,
+  env: Env,
+  { distrustReplicas, pausedVolumes, elseSecuredUntilMs }: GuardPeers,
+): SimAgent['guard'] {
   const { world, node, isAlive } = process
   const openPods = (events: ContainmentEvents) => new SimulatedPods(process, events, pausedVolumes)
   const containing = new Containing(env, { openPods, distrustReplicas, onUnmounting: ignore })
+  const verifiedAtMs = (): number => Math.min(containing.verifiedAtMs, elseSecuredUntilMs())
+  const watchdog = new NodeWatchdog(env, { verifiedAtMs, isBlind: () => false, isGuest: () => false }, watchdogHost(process))
   return {
     contain: (level) => {
+      watchdog.limit()
       if (level === 'pause' && node.guard === 'none') checkPause(world, node)
       world.timeline.awaitPromises()
       containing.contain(level)
     },
     review: () => {
       if (!isAlive() || node.stoppedUntilMs > world.timeline.nowMs) return
+      watchdog.review()
       containing.review()
       containing.containment.verifyIfDue()
     },
@@ -36,7 +45,8 @@ export function simulatedGuard(process: AgentProcess, env: Env, { distrustReplic
       world.reset(node, 'agent')
     },
     pauseVolumeUsers: () => containing.pauseVolumeUsers(),
-    limitPets: ignore,
+    limitPets: () => watchdog.limit(),
+    leave: async (timeoutMs) => watchdog.leave(timeoutMs, containing.containment),
   }
 }
 

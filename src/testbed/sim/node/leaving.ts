@@ -1,10 +1,10 @@
 /** Runs the shipped exit of an agent, with or without its host. */
-import { awaitWithdrawal, type ExitContext, exitInOrder, SHUTDOWN_TIMEOUTS } from '../../../app/agent/lifecycle.ts'
+import { type ExitContext, exitInOrder, SHUTDOWN_TIMEOUTS } from '../../../app/agent/lifecycle.ts'
 import { defaultTimings } from '../../../consensus/protocol/timings.ts'
 import { dirtyMountsOn } from '../world/array.ts'
 import { isLive } from '../world/copies.ts'
 import type { SimNode, World } from '../world/world.ts'
-import { pauseNode, recordExit } from './absence.ts'
+import { recordExit } from './absence.ts'
 import { ignore, processOf, simulatedLog } from './adapters.ts'
 import { datastoreOn } from './datastore.ts'
 import { deliver } from './delivery.ts'
@@ -60,22 +60,13 @@ interface Termination {
 
 /** SIGTERM, and SIGKILL after the grace period. */
 function terminate(world: World, node: SimNode, { isWithHost, graceMs }: Termination, end: (isInOrder: boolean) => void): void {
-  const { state, storage } = node
-  if (!state || !storage) return
-  const agent = processOf(world, node)
-  const { nowMs, sleep, isAlive } = agent
+  const { state, storage, agent } = node
+  if (!state || !storage || !agent) return
+  const process = processOf(world, node)
+  const { nowMs, sleep, isAlive } = process
   const wasRepaired = world.isRepaired
   const scale = scaleOf(world)
   const { totalMs, returnMs, fenceMs } = SHUTDOWN_TIMEOUTS
-  const leaveWatchdog = async (timeoutMs: number): Promise<boolean> => {
-    // Closing the device takes a moment, in which the agent may stall.
-    await sleep(1)
-    if (!node.hasOpenWatchdog) return true
-    const mayClose = await awaitWithdrawal({ state: () => state, nowMs, sleep }, timeoutMs)
-    if (isAlive() && mayClose) closeWatchdog(world, node)
-    else if (isAlive() && node.guard === 'none') pauseNode(world, node, 'leaving')
-    return mayClose
-  }
   const shutdown = { restartGuests: () => Promise.resolve(), untilVolumesReleased: () => Promise.resolve(true) }
   const context: ExitContext = {
     state: () => state,
@@ -96,24 +87,16 @@ function terminate(world: World, node: SimNode, { isWithHost, graceMs }: Termina
           return dirtyMountsOn(world.array, node)
         },
       },
-      leave: leaveWatchdog,
+      leave: agent.guard.leave,
     },
     storage: storage.runtime,
     datastore: datastoreOn(world, node),
     handOverKeys: ignore,
-    log: simulatedLog(agent),
+    log: simulatedLog(process),
   }
   whenAwake(world, node, () => {
     world.timeline.awaitPromises()
     void exitInOrder(context, isWithHost ? shutdown : undefined).then((isLeft) => (isAlive() ? end(isLeft) : undefined))
   })
   world.timeline.in(graceMs, () => (isAlive() ? end(false) : undefined))
-}
-
-function closeWatchdog(world: World, node: SimNode): void {
-  world.note(`${node.name} closes its watchdog and leaves`)
-  world.count('watchdogs closed')
-  node.watchdogPlan += 1
-  node.watchdogFiresAtMs = Infinity
-  node.hasOpenWatchdog = false
 }

@@ -13,8 +13,8 @@ import { processOf } from './adapters.ts'
 import { createAgent } from './agent.ts'
 import { simulatedClient } from './kube-client.ts'
 import { localMs, noteWell } from './process.ts'
-import { startTimers } from './ticking.ts'
-import { petWatchdog } from './watchdog.ts'
+import { startTicking } from './ticking.ts'
+import { releaseWatchdog } from './watchdog.ts'
 import { killCopiesAtReset } from './workloads.ts'
 
 export function startAgent(world: World, node: SimNode): void {
@@ -26,7 +26,6 @@ export function startAgent(world: World, node: SimNode): void {
   node.backlog = []
   node.hasRest = false
   node.isStarving = false
-  node.isPetDue = false
   node.hasConsented = false
   node.heardOf.clear()
   node.introduced.clear()
@@ -56,15 +55,13 @@ export function startAgent(world: World, node: SimNode): void {
   if (node.disk.synced === undefined && node.lives === 1 && world.isGenesisMade)
     world.feed(node, { kind: 'genesis', membership: world.genesis })
   world.feed(node, { kind: 'contained', level: node.guard, isVerified: true })
-  startTimers(world, node, client)
+  startTicking(world, node, client)
 }
 
 export function crashAgent(world: World, node: SimNode, backMs: number): void {
   if (!node.state) return
   world.note(`${node.name} agent crashes`)
-  // The kernel pets once when the process that holds the device dies (Linux, watchdog_release).
-  if (node.hasOpenWatchdog && node.watchdogFiresAtMs !== Infinity) petWatchdog(world, node, world.options.watchdogMs ?? 0)
-  node.hasOpenWatchdog = false
+  releaseWatchdog(world, node)
   node.state = undefined
   node.agent = undefined
   node.backlog = []

@@ -7,6 +7,11 @@ const BACKLOG_LIMIT = 2_000
 /** A starved process runs this long before its watchdog would fire. */
 const BRINK_MS = 2
 
+/** The share by which the delay of a timer varies. */
+const JITTER = 0.03
+
+export const jittered = ({ storageRandom }: World, ms: number): number => ms * (1 + storageRandom.between(-JITTER, JITTER))
+
 export const localMs = (world: World, node: SimNode): number => readClock(node.clock, world.timeline.nowMs)
 
 /** Runs `act` now, or in order once the process runs again. */

@@ -1,4 +1,4 @@
-/** The timers of a virtual agent: its ticks, and its pets of the watchdog. */
+/** The ticks of a simulated agent. */
 import { REVIEW_MS } from '../../../app/agent/agent.ts'
 import { isMovable, memberOf } from '../../../consensus/protocol/membership.ts'
 import { mayRunUntilMs } from '../../../consensus/protocol/running.ts'
@@ -9,55 +9,29 @@ import type { SimNode, World } from '../world/world.ts'
 import { readAbsentPeers } from './absence.ts'
 import { datastoreOn } from './datastore.ts'
 import type { SimulatedClient } from './kube-client.ts'
-import { pet, petEveryMs } from './petting.ts'
-import { localMs, whenAwake } from './process.ts'
+import { jittered, localMs, whenAwake } from './process.ts'
 
 const PROBE_MS = 500
-/** The share by which the time between two firings of a timer varies. */
-const JITTER = 0.03
 
-export function startTimers(world: World, node: SimNode, client: SimulatedClient): void {
-  const { tickMs, watchdogMs } = world.options
+/** Ticks while this process lives. After a stall, the timer fires once. */
+export function startTicking(world: World, node: SimNode, client: SimulatedClient): void {
+  const { tickMs } = world.options
   const { life } = node
-  const tickFirstInMs = world.random.between(0, tickMs)
-  whenDue(
-    world,
-    node,
-    tickFirstInMs,
-    () => tickMs / node.clock.rate,
-    tickOf(world, node, client),
-    () => false,
-  )
-  const petFirstInMs = world.random.between(0, tickMs)
-  if (watchdogMs === undefined) return
-  const petNow = (): void => pet(world, node, life, watchdogMs)
-  whenDue(
-    world,
-    node,
-    petFirstInMs,
-    () => petEveryMs(world, watchdogMs),
-    petNow,
-    () => node.isStarving,
-  )
-}
-
-/** Repeats `act` while this process lives. After a stall, each timer fires once. */
-function whenDue(world: World, node: SimNode, firstInMs: number, everyMs: () => number, act: () => void, isFirst: () => boolean): void {
-  const { life } = node
+  const tick = tickOf(world, node, client)
   let isWaiting = false
-  const actNow = (): void => {
+  const tickNow = (): void => {
     isWaiting = false
-    act()
+    tick()
   }
   const next = (): void => {
     if (node.life !== life) return
     if (!isWaiting) {
       isWaiting = true
-      whenAwake(world, node, actNow, isFirst())
+      whenAwake(world, node, tickNow)
     }
-    world.timeline.in(everyMs() * (1 + world.storageRandom.between(-JITTER, JITTER)), next)
+    world.timeline.in(jittered(world, tickMs / node.clock.rate), next)
   }
-  world.timeline.in(firstInMs, next)
+  world.timeline.in(world.random.between(0, tickMs), next)
 }
 
 /** What happens at each tick of the agent. */
@@ -97,7 +71,6 @@ function tickOf(world: World, node: SimNode, client: SimulatedClient): () => voi
       timeline.awaitPromises()
       agent.review()
     }
-    if (node.life === life && node.isPetDue) pet(world, node, life, options.watchdogMs ?? 0)
   }
 }
 

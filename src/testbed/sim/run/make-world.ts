@@ -162,7 +162,6 @@ function createNodes(options: WorldOptions, random: Random): SimNode[] {
         nextStallMs: 0,
         starveLeft: 0,
         isStarving: false,
-        isPetDue: false,
         hasConsented: false,
         sentCount: 0,
         heardOf: new Map(),

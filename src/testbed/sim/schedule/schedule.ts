@@ -29,7 +29,7 @@ export interface WorldOptions {
   readonly rebootMs: readonly [number, number]
   /** Default: `a`. */
   readonly preferredRoom?: string
-  /** Pets per watchdog period. Default: 5. */
+  /** If set, the petting thread wakes at least this often per watchdog period, so that its last pet is as late as possible. */
   readonly petsAPeriod?: number
   /** Half of the clocks run at the limit of the allowed error. */
   readonly areClocksAtEdge?: boolean

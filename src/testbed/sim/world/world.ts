@@ -1,5 +1,6 @@
 /** The types of the simulated world. */
 import type { Agent, AgentGuard } from '../../../app/agent/agent.ts'
+import type { Guard } from '../../../app/agent/guard/guard.ts'
 import type { Incarnation, NodeId, Room } from '../../../consensus/protocol/ids.ts'
 import type { Membership } from '../../../consensus/protocol/membership.ts'
 import type { ContainmentLevel } from '../../../consensus/protocol/process.ts'
@@ -18,6 +19,8 @@ import type { Network } from './network.ts'
 import type { Observations } from './observations.ts'
 import type { Timeline } from './timeline.ts'
 import type { SimWitness } from './witness.ts'
+
+export type SimAgent = Agent<AgentGuard & Pick<Guard, 'leave'>>
 
 export interface SimNode {
   readonly index: number
@@ -50,7 +53,7 @@ export interface SimNode {
   /** On its own clock; -Infinity: long before the run. */
   bootedAtMs: number
   /** Both are undefined while no agent runs. */
-  agent: Agent<AgentGuard> | undefined
+  agent: SimAgent | undefined
   state: State | undefined
   /** Stopped (SIGSTOP, swap, a slow hypervisor) until then, true ms. What reaches it meanwhile waits in `backlog`. */
   stoppedUntilMs: number
@@ -67,15 +70,12 @@ export interface SimNode {
   /** How many more times an adversary starves this process to the brink of its watchdog, and whether that has begun. */
   starveLeft: number
   isStarving: boolean
-  /** A pet was refused when it was due. */
-  isPetDue: boolean
   /** The rest of the effects that were being executed waits at the head of `backlog`. */
   hasRest: boolean
   readonly clock: Clock
   watchdogPlan: number
   /** This life of the agent has opened the watchdog: its death pets once more. */
   hasOpenWatchdog: boolean
-  isWatchdogUnstated?: boolean
   /** True ms; Infinity: not armed. */
   watchdogFiresAtMs: number
   watchdogRate: number
