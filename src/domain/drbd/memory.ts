@@ -116,7 +116,8 @@ export function remember(memory: ReplicaMemory, reading: Reading): ReplicaMemory
     if (known === undefined) continue
     const end = connectionState === 'Connected' ? whileConnected(known, peer, reading) : whileAway(known, peer, reading)
     const isReported = reading.statementOf(peer)?.isSkipped === true
-    const gap = rememberGap(known, resource, connection, { isReported, writer, nowMs: reading.readAtMs })
+    const isJustLost = known.lostAtMs === undefined && connectionState !== 'Connected'
+    const gap = rememberGap(known, resource, connection, { isReported, isJustLost, writer, nowMs: reading.readAtMs })
     next.set(peer, Object.assign({}, end, gap))
   }
   for (const [peer, known] of memory)

@@ -51,6 +51,13 @@ describe('a write of a returning diskless node that reached one of two connected
     expect([gapAfter([lacking]), gapAfter([outdated, { ...lacking, resyncs: 1 }], true)]).toEqual([undefined, 'hidden'])
   })
 
+  test('marks the other replica if the report is its peer’s last, even just after a resync', () => {
+    const resynced = { ...lacking, resyncs: 1 }
+    const alone: Resource = { ...resynced, connections: lacking.connections.map((one) => ({ ...one, connectionState: 'Connecting' })) }
+    const after = (...readings: readonly Resource[]) => gapAfter(readings, true, remembered(['a1'], { lostAtMs: undefined, ownResyncs: 0 }))
+    expect([after(resynced, resynced), after(resynced, alone)]).toEqual([undefined, 'hidden'])
+  })
+
   test('is also reported by an agent that has lost its state', () => {
     expect(gapAfter([inSync, complete], false, new Map())).toBe('peer')
   })

@@ -44,6 +44,8 @@ interface WriterReturn {
 export interface GapReading {
   /** The peer reports that it skipped this replica. */
   readonly isReported: boolean
+  /** The peer was connected at the previous reading, and is not now. */
+  readonly isJustLost: boolean
   /** The diskless Primary, if one is connected. `returned`: it was not connected at the previous reading. */
   readonly writer: 'returned' | 'connected' | undefined
   readonly nowMs: number
@@ -91,6 +93,8 @@ export function rememberGap(known: GapMemory, resource: Resource, connection: Co
   if (gap === 'expected' && isLeftAlone(resource, connection)) gap = 'peer'
   const isReportCurrent = isReported && nowMs - (known.gapChangedAtMs ?? -Infinity) >= OLDEST_REPORT_MS
   if (!isResyncing) gap ??= observedGap(resource, connection, isReportCurrent)
+  // The report may predate a resync, but no later one will tell.
+  if (isReported && reading.isJustLost && resource.role !== 'Primary' && hasDisk(resource, 'UpToDate')) gap ??= 'hidden'
   if (gap === 'here' && hasDisk(resource, 'UpToDate')) gap = 'hidden'
   const isChanged = isResyncing || (isFault(gap) && !isFault(known.gap))
   return { gap, hasDiverged, gapChangedAtMs: isChanged ? nowMs : known.gapChangedAtMs, ownResyncs, peerResyncs, markedKib, writerReturn }
