@@ -129,6 +129,15 @@ test('a replica whose resync is refused disconnects, so that its peer stops wait
   ])
 })
 
+test('a replica that waits ten seconds for the bitmap of a Consistent peer disconnects', () => {
+  const plan = (peerDiskState: 'Consistent' | 'UpToDate', nowMs: number) => {
+    const waiting = withoutWriter(withB1({}, { replicationState: 'WFBitMapT', peerDiskState }))
+    return planRepair(waiting, remember(new Map(), readingOf(waiting, 0)), nowMs)
+  }
+  expect([plan('Consistent', 9_999), plan('UpToDate', 10_000)]).toEqual([undefined, undefined])
+  expect(plan('Consistent', 10_000)).toMatchObject({ command: { kind: 'disconnect-force', peer: 'b1' } })
+})
+
 describe('a frozen diskless writer that has regained one replica', () => {
   const b1 = new Set(['b1'])
   const [toB1] = away.connections.filter(({ peer }) => peer === 'b1')

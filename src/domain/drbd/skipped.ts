@@ -29,6 +29,8 @@ export interface GapMemory {
   readonly peerResyncs?: number
   readonly markedKib?: number
   readonly writerReturn?: WriterReturn | undefined
+  /** Since when this end has waited for the bitmap of a peer that is only Consistent. Not persisted. */
+  readonly stuckSinceMs?: number | undefined
 }
 
 /** From the return of a diskless writer on, blocks that are marked for the peer are writes that it has missed. */
@@ -55,6 +57,8 @@ export interface GapReading {
 const REPAIR_AFTER_MS = 2_000
 /** A peer's report may predate a resync by this much. */
 const OLDEST_REPORT_MS = 5_000
+/** DRBD decides on a Consistent disk within a moment. */
+const STUCK_AFTER_MS = 10_000
 /** After this time, marks for a connected peer have another cause, such as an online verify. */
 const WRITER_RETURN_MS = 60_000
 
@@ -97,7 +101,10 @@ export function rememberGap(known: GapMemory, resource: Resource, connection: Co
   if (isReported && reading.isJustLost && resource.role !== 'Primary' && hasDisk(resource, 'UpToDate')) gap ??= 'hidden'
   if (gap === 'here' && hasDisk(resource, 'UpToDate')) gap = 'hidden'
   const isChanged = isResyncing || (isFault(gap) && !isFault(known.gap))
-  return { gap, hasDiverged, gapChangedAtMs: isChanged ? nowMs : known.gapChangedAtMs, ownResyncs, peerResyncs, markedKib, writerReturn }
+  const gapChangedAtMs = isChanged ? nowMs : known.gapChangedAtMs
+  const isStuck = connection.volumes.some((one) => one.replicationState === 'WFBitMapT' && one.peerDiskState === 'Consistent')
+  const stuckSinceMs = isStuck ? (known.stuckSinceMs ?? nowMs) : undefined
+  return { gap, hasDiverged, gapChangedAtMs, ownResyncs, peerResyncs, markedKib, writerReturn, stuckSinceMs }
 }
 
 function writerReturnAfter(known: GapMemory, connection: Connection, markedKib: number, reading: GapReading): WriterReturn | undefined {
@@ -152,6 +159,9 @@ export function planRepair(
   nowMs: number,
   isRefused: (peer: string) => boolean = () => false,
 ): NextStep | undefined {
+  // Seen after both replicas lost their writer: the peer never begins the resync, and neither becomes UpToDate.
+  const stuck = resource.connections.find(({ peer }) => nowMs - (memory?.get(peer)?.stuckSinceMs ?? nowMs) >= STUCK_AFTER_MS)
+  if (stuck !== undefined && resource.role === 'Secondary') return reconnect(resource, stuck, `${stuck.peer} does not begin the resync`)
   const source = resource.connections.find((connection) => {
     const known = memory?.get(connection.peer)
     return lacksWrites(known) && isConnectedUpToDate(connection) && nowMs - (known?.gapChangedAtMs ?? -Infinity) >= REPAIR_AFTER_MS
@@ -160,12 +170,7 @@ export function planRepair(
   if (!resource.volumes.every(({ diskState }) => diskState === 'UpToDate' || diskState === 'Outdated')) return undefined
   const { peer, peerNodeId } = source
   // A peer that waits for a bitmap refuses the resync until they reconnect.
-  if (isRefused(peer))
-    return {
-      kind: 'run',
-      command: { kind: 'disconnect-force', resource: resource.name, peer, peerNodeId },
-      why: `${peer} refuses the resync`,
-    }
+  if (isRefused(peer)) return reconnect(resource, source, `${peer} refuses the resync`)
   const minors = resource.volumes.map(({ minor }) => minor)
   return {
     kind: 'run',
@@ -173,6 +178,13 @@ export function planRepair(
     why: `DRBD skipped this replica, and ${peer} has the missing writes`,
   }
 }
+
+/** The agent connects again what it has disconnected (connections.ts). */
+const reconnect = ({ name }: Resource, { peer, peerNodeId }: Connection, why: string): NextStep => ({
+  kind: 'run',
+  command: { kind: 'disconnect-force', resource: name, peer, peerNodeId },
+  why,
+})
 
 export const repairAdvice = (node: string): string =>
   `keep the replicas connected and the volume unused on ${node} until the agent there has resynced it (docs/runbook.md#roomfencereplicaskipped)`
