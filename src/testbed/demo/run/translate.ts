@@ -192,6 +192,9 @@ function actsOf(file: ScenarioFile, fault: ScenarioFault, scale: number): readon
     case 'stuck':
     case 'migrate':
     case 'rebuild':
+    case 'force-delete':
+    case 'hang-watches':
+    case 'refuse-deletes':
     case 'move':
     case 'storage':
       break
