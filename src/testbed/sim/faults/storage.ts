@@ -109,6 +109,7 @@ export function rebuildReplicas(world: World, dead: SimNode, { isNodeLost }: Fau
 }
 
 function loseSide(mesh: Mesh, index: number): void {
+  for (const side of mesh.sides) side.lostEnds = [...(side.lostEnds ?? []), ...side.ends.filter(({ peer }) => peer === index)]
   removeSide(mesh, index)
   mesh.lostNodes = [...(mesh.lostNodes ?? []), index]
   mesh.changes += 1

@@ -61,11 +61,12 @@ export function isConfirmed(world: World, volume: Mesh, side: MeshSide): boolean
   const isWhole = side.ends.length === volume.sides.length - 1 && volume.evictedHead === undefined
   if (side.part !== 'replica' || !isWhole || !hasNewestOn(volume, new Set([side.node]))) return false
   const isFrozen = volume.sides.every(({ ends }) => ends.every(({ isLocked }) => isLocked))
-  return side.ends.every((end) => {
+  // Deleting a connection does not confirm it.
+  return [...side.ends, ...(side.lostEnds ?? [])].every((end) => {
     const known = world.observer.confirmations.get(end)
     const peer = world.nodes[end.peer]
     if (!known || !peer || !(known.connectedAtMs - known.confirmedAtMs <= world.options.timings.detectMs)) return false
-    if (isFrozen || end.connection === 'Connected') return true
+    if (isFrozen || end.connection === 'Connected' || !side.ends.includes(end)) return true
     // A voter that has restarted no longer knows its last ack.
     const isRemembered = world.nodes.every((node) => node === peer || node.startedAtMs < known.confirmedAtMs)
     return isRemembered && historyOf(world, peer).unfencedAtMs - known.connectedAtMs <= ALONE_MS

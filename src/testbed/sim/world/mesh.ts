@@ -48,6 +48,8 @@ export interface MeshSide {
   missedAtMs?: number | undefined
   /** On a diskless writer that resumed after it had lost all replicas: those of its generation that it does not write to yet. */
   leftOut?: readonly number[] | undefined
+  /** Its connections that `linstor node lost` has deleted. */
+  lostEnds?: readonly MeshEnd[]
   /** The replicas that its last write went to. A write that hangs is sent again only to these. */
   mirrors?: readonly number[] | undefined
   isPrimary: boolean
