@@ -233,9 +233,17 @@ export const mutations: readonly Mutation[] = [
   },
   {
     name: 'the watchdog is petted before the pause is verified',
-    edits: [edit('consensus/protocol/running.ts#mayPet', "(target !== 'none' && level === target && isVerified)", "target !== 'none'")],
+    // The deadline of the petting thread and the agent's own reset each cover the first rule.
+    edits: [
+      edit('consensus/protocol/running.ts#mayPet', "(target !== 'none' && level === target && isVerified)", "target !== 'none'"),
+      edit(
+        'consensus/protocol/running.ts#mayPetUntilMs',
+        'return verifiedAtMs + state.timings.killMs',
+        'return nowMs + state.timings.killMs',
+      ),
+      edit('consensus/protocol/running.ts#rebootIfLate', "kind: 'reboot',", "kind: 'note', code: 'late', text: '',"),
+    ],
     caughtBy: 'P1 single writer',
-    firstSeed: 1172,
   },
   {
     name: 'a received heartbeat extends the permit like an ack',

@@ -3,7 +3,14 @@ import { edit } from '../support/mutation.ts'
 import { scheduleOf } from './directed-schedules.ts'
 import type { DirectedMutation } from './mutant.ts'
 import { editsOf } from './mutations.ts'
-import { acceptAfterHigherPromise, backWithoutKill, crashedWhilePaused, fullForAMoment, losingProposal } from './rare-schedules.ts'
+import {
+  acceptAfterHigherPromise,
+  backWithoutKill,
+  crashedWhilePaused,
+  fullForAMoment,
+  losingProposal,
+  stuckPause,
+} from './rare-schedules.ts'
 
 /** The API server is restored to a backup from before the fence, after the failover has finished. */
 const rollbackAfterFailover = (seed: number) =>
@@ -19,6 +26,7 @@ const rollbackAfterFailover = (seed: number) =>
 const stories: readonly Omit<DirectedMutation, 'edits'>[] = [
   { name: 'freeze mode is thawed before the commit', caughtBy: 'P1 single writer', schedule: losingProposal },
   { name: 'a node is un-fenced without a kill', caughtBy: 'P1 single writer', schedule: backWithoutKill },
+  { name: 'the watchdog is petted before the pause is verified', caughtBy: 'P1 single writer', schedule: stuckPause },
   { name: 'a failed write is not retried', caughtBy: 'P3 no self-made outage', schedule: fullForAMoment },
   { name: 'workloads that a crashed agent paused are not resumed', caughtBy: 'P7 no stall', schedule: crashedWhilePaused },
   { name: 'a voter accepts a lower ballot than it promised', caughtBy: 'P2 single survivor', schedule: acceptAfterHigherPromise },

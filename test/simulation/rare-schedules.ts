@@ -30,6 +30,15 @@ export const backWithoutKill: DirectedSchedule = (seed) =>
     isLeftUnrepaired: true,
   })
 
+/** Room b is cut off, and cannot pause its VMs. */
+export const stuckPause: DirectedSchedule = (seed) =>
+  scheduleOf(seed, {
+    options: { isFreezeMode: false },
+    planned: [[8_000, ...cut('b', 'a', 'witness', 'api'), { kind: 'stuck', target: 'b', forMs: 30_000 }]],
+    untilMs: 20_000,
+    isLeftUnrepaired: true,
+  })
+
 const disk = (how: 'full' | 'good'): Fault => ({ kind: 'disk', target: 'b1', how })
 
 /** The disk of b1 is full for a moment, just when it has to save an epoch. Nothing else makes it write afterwards. */
