@@ -52,7 +52,6 @@ export function createClient({ cluster, timings }: Configuration, { metrics, isO
     credentials: isOnHost ? noCredentials('the host agent has no account there: that of the pod takes over when one answers') : ofPod(),
     servers,
     timeoutMs: timings.apiCallMs,
-    userAgent: 'roomfence',
     onCall: ({ method, outcome }) => metrics.kubernetesCalls.inc({ method, outcome }),
   })
 }

@@ -1,8 +1,8 @@
 /** The host agent's unit, and its copies of the configuration and secrets (docs/protocol/containment.md, "The host agent"). Adapter. */
-import { access, mkdir, readFile, rm } from 'node:fs/promises'
+import { mkdir, readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Configuration } from '../../domain/config/schema.ts'
-import { replaceContent } from '../../lib/disk/files.ts'
+import { exists, replaceContent } from '../../lib/disk/files.ts'
 import { type BootGuardSettings, isProgramOnHost, readSettings, SAFE_EXIT_FLAGS } from './host-files.ts'
 
 export const HOST_AGENT_UNIT = 'roomfence-host-agent.service'
@@ -15,10 +15,7 @@ const configurationIn = (folder: string): string => join(folder, 'roomfence.yaml
 
 /** Whether the host agent's files are complete. */
 export const hasHostAgent = (stateDirectory: string): Promise<boolean> =>
-  access(configurationIn(folderIn(stateDirectory))).then(
-    () => true,
-    () => false,
-  )
+  exists(configurationIn(folderIn(stateDirectory))).catch(() => false)
 
 export const hostAgentUnit = (stateDirectory: string, guardUnit: string): string => {
   const program = join(stateDirectory, 'boot-guard')

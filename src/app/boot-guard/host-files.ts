@@ -5,6 +5,7 @@ import { rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import * as z from 'zod/mini'
 import type { Configuration } from '../../domain/config/schema.ts'
+import { readOptional } from '../../lib/disk/files.ts'
 
 // The boot guard's settings. They are written at installation, because the cluster's configuration is unavailable at boot.
 
@@ -83,26 +84,18 @@ export const guardedBootFile = (stateDirectory: string): string => join(stateDir
 export const heldBootFile = (stateDirectory: string): string => join(stateDirectory, 'boot-guard', 'held-boot')
 const BOOT_ID_FILE = '/proc/sys/kernel/random/boot_id'
 
-export const isOfThisBoot = (file: string): boolean => textOf(file) === (textOf(BOOT_ID_FILE) ?? '-')
+export const isOfThisBoot = (file: string): boolean => readOptional(file) === (readOptional(BOOT_ID_FILE) ?? '-')
 
 /** A full disk must not stop the guard. Without the note, the agent assumes that pods have run. */
-export const noteThisBoot = (file: string): Promise<void> => writeFile(file, textOf(BOOT_ID_FILE) ?? '').catch(() => undefined)
+export const noteThisBoot = (file: string): Promise<void> => writeFile(file, readOptional(BOOT_ID_FILE) ?? '').catch(() => undefined)
 
 export const endHold = (stateDirectory: string): Promise<void> => rm(heldBootFile(stateDirectory)).catch(() => undefined)
 
-function textOf(file: string): string | undefined {
-  try {
-    return readFileSync(file, 'utf8').trim()
-  } catch {
-    return undefined
-  }
-}
-
 export function readHostFacts(stateDirectory: string, root = '/'): HostSafeguards {
-  const lockup = textOf(join(root, 'proc/sys/kernel/hardlockup_panic'))
+  const lockup = readOptional(join(root, 'proc/sys/kernel/hardlockup_panic'))
   const idle = existsSync(join(stateDirectory, 'boot-guard', 'node')) ? 'installed' : 'absent'
   return {
-    maySleep: (textOf(join(root, 'sys/power/state')) ?? '') !== '' && !existsSync(sleepMaskedFile(stateDirectory)),
+    maySleep: (readOptional(join(root, 'sys/power/state')) ?? '') !== '' && !existsSync(sleepMaskedFile(stateDirectory)),
     bootGuard: isOfThisBoot(guardedBootFile(stateDirectory)) ? 'ran' : idle,
     hasLockupPanic: lockup === undefined ? undefined : lockup === '1',
   }

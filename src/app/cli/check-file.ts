@@ -8,7 +8,7 @@ import {
   readConfigurationText,
 } from '../../domain/config/load.ts'
 import { parseYamlDocuments } from '../../domain/config/yaml-file.ts'
-import { readLimitedStream } from '../../lib/disk/files.ts'
+import { readLimitedStream, TooLargeError } from '../../lib/disk/files.ts'
 import { type CheckResult, fail, type Finding, runChecks, warn } from '../../report/check.ts'
 
 /** The DaemonSet sets these. */
@@ -37,8 +37,9 @@ function findingsIn(text: string): readonly Finding[] {
 }
 
 export async function checkFile(file: string): Promise<readonly CheckResult[]> {
+  const tooLarge = (): Error => new TooLargeError('The input', MAX_CONFIGURATION_BYTES)
   const text =
-    file === '-' ? decodeText(await readLimitedStream(process.stdin, 'The input', MAX_CONFIGURATION_BYTES)) : readConfigurationText(file)
+    file === '-' ? decodeText(await readLimitedStream(process.stdin, MAX_CONFIGURATION_BYTES, tooLarge)) : readConfigurationText(file)
   if (text.trim() === '') throw new Error(`${file === '-' ? 'The input' : file} is empty.`)
   const findings = findingsIn(text)
   const claim = `${file === '-' ? 'the input' : file} is ${findings.some(({ level }) => level === 'fail') ? 'not valid' : 'valid'}`

@@ -3,7 +3,7 @@
  * the new key only once that peer has used it, and the old key is retired only when all unfenced members have.
  */
 import { rmSync, statSync, writeFileSync } from 'node:fs'
-import { readSmallFile, TooLargeError } from '../../lib/disk/files.ts'
+import { readSmallFile, stampOf, TooLargeError } from '../../lib/disk/files.ts'
 import { messageOf } from '../../lib/problem.ts'
 import { type Key, keyOf } from './packet.ts'
 
@@ -110,10 +110,10 @@ export class KeyRing {
     this.#newest = readKey(files.file)
     this.#previous = attempt(() => optionalKey(files.previousFile), [], onProblem)
     this.#old = attempt(() => optionalKey(files.handOverFile), [], onProblem).filter(({ id }) => id !== this.#newest.id)
-    this.#stamp = stampOf(files)
+    this.#stamp = stampOfKeys(files)
     this.#save()
     this.#timer = setInterval(() => {
-      if (stampOf(files) !== this.#stamp) this.reload()
+      if (stampOfKeys(files) !== this.#stamp) this.reload()
     }, POLL_MS)
     this.#timer.unref()
   }
@@ -157,7 +157,7 @@ export class KeyRing {
   /** Reads the files again. A file that cannot be read is reported, and changes nothing. */
   reload(): void {
     const before = { newest: this.#newest, previous: this.#previous }
-    this.#stamp = stampOf(this.#files)
+    this.#stamp = stampOfKeys(this.#files)
     this.#newest = attempt(() => readKey(this.#files.file), this.#newest, this.#onProblem)
     this.#previous = attempt(() => optionalKey(this.#files.previousFile), this.#previous, this.#onProblem)
     this.#old = [...this.#old, before.newest].filter(({ id }) => id !== this.#newest.id)
@@ -181,12 +181,4 @@ export class KeyRing {
   }
 }
 
-/** Changes when a file is written, replaced, made or removed. */
-function stampOf({ file, previousFile }: KeyFiles): string {
-  return [file, previousFile]
-    .map((name) => {
-      const stat = name === undefined ? undefined : statSync(name, { throwIfNoEntry: false })
-      return stat ? `${stat.ino} ${stat.mtimeMs} ${stat.size}` : '-'
-    })
-    .join(' ')
-}
+const stampOfKeys = ({ file, previousFile }: KeyFiles): string => stampOf(previousFile === undefined ? [file] : [file, previousFile])

@@ -1,8 +1,8 @@
 /** The peers' configured addresses, and the IP addresses that they resolve to. */
 import { lookup } from 'node:dns/promises'
-import { readFileSync } from 'node:fs'
 import { isIP } from 'node:net'
-import { replaceContent } from '../../lib/disk/files.ts'
+import { readOptional, replaceContent } from '../../lib/disk/files.ts'
+import { mapAt, parseJson } from '../../lib/kubernetes/reading.ts'
 import type { NodeId } from '../protocol/ids.ts'
 import type { Address } from '../protocol/membership.ts'
 
@@ -75,13 +75,8 @@ export interface HostNamesOptions {
 
 /** The saved addresses by host name. A missing or unreadable file counts as empty. */
 export function readAddresses(file: string | undefined): Map<string, string> {
-  try {
-    const saved: unknown = file === undefined ? {} : JSON.parse(readFileSync(file, 'utf8'))
-    const entries = typeof saved === 'object' && saved !== null ? Object.entries(saved) : []
-    return new Map(entries.filter(([, address]) => typeof address === 'string' && isIP(address) !== 0))
-  } catch {
-    return new Map()
-  }
+  const saved = file === undefined ? {} : mapAt(parseJson(readOptional(file)))
+  return new Map(Object.entries(saved).filter(([, address]) => typeof address === 'string' && isIP(address) !== 0))
 }
 
 /** Best effort. The file matters only after a start without DNS. */

@@ -1,8 +1,8 @@
 /** The UDP sockets, one for each path. Each is dual-stack if the host has IPv4 and IPv6. */
 import { createSocket, type Socket, type SocketOptions } from 'node:dgram'
 import { lookup } from 'node:dns/promises'
-import { readFileSync } from 'node:fs'
 import { isIPv4, isIPv6 } from 'node:net'
+import { readOptional } from '../../lib/disk/files.ts'
 
 export interface ListenPath {
   readonly name: string
@@ -131,10 +131,4 @@ export function droppedIn(table: string, ports: ReadonlySet<number>): number {
   return dropped
 }
 
-function textOf(file: string): string {
-  try {
-    return readFileSync(file, 'latin1')
-  } catch {
-    return ''
-  }
-}
+const textOf = (file: string): string => readOptional(file) ?? ''

@@ -4,7 +4,7 @@ import { statSync } from 'node:fs'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { createServer, type Server } from 'node:https'
 import type { Socket } from 'node:net'
-import { readSmallFile, TooLargeError } from '../../lib/disk/files.ts'
+import { readLimitedStream, readSmallFile, TooLargeError } from '../../lib/disk/files.ts'
 import { listenOn } from '../../lib/http/listen.ts'
 import { SPOKEN } from '../protocol/formats.ts'
 import { epoch as epochOf, incarnation as incarnationOf, nodeId } from '../protocol/ids.ts'
@@ -192,17 +192,6 @@ interface Served {
 
 class BodyTooLarge extends Error {}
 
-async function bodyOf(request: IncomingMessage): Promise<string> {
-  const chunks: Buffer[] = []
-  let size = 0
-  for await (const chunk of request as AsyncIterable<Buffer>) {
-    size += chunk.length
-    if (size > MAX_BODY_BYTES) throw new BodyTooLarge()
-    chunks.push(chunk)
-  }
-  return Buffer.concat(chunks).toString('utf8')
-}
-
 function answer(response: ServerResponse, status: number, body: unknown, etag?: string): void {
   const text = typeof body === 'string' ? body : JSON.stringify(body)
   response.writeHead(status, {
@@ -259,7 +248,8 @@ async function write({ register, metrics, log }: Served, request: IncomingMessag
   if (isCreation === (version !== undefined)) return refuse(response, 428, 'send either If-Match: "VERSION" or If-None-Match: *')
   let proposed: ReturnType<typeof parseProposed>
   try {
-    proposed = parseProposed(JSON.parse(await bodyOf(request)))
+    const body = await readLimitedStream(request, MAX_BODY_BYTES, () => new BodyTooLarge())
+    proposed = parseProposed(JSON.parse(body.toString()))
   } catch (error) {
     if (error instanceof BodyTooLarge) return refuse(response, 413, `at most ${MAX_BODY_BYTES} bytes`)
     return refuse(response, 400, error instanceof Error ? error.message : 'no JSON')

@@ -1,6 +1,7 @@
 /** Pausing and killing pods through cgroup v2: `cgroup.freeze` and `cgroup.kill` (Linux 5.14 or newer). Adapter. */
-import { access, readdir, readFile, writeFile } from 'node:fs/promises'
+import { readdir, readFile, writeFile } from 'node:fs/promises'
 import { basename, join } from 'node:path'
+import { exists } from '../../lib/disk/files.ts'
 import type { ProcessControl } from './verification.ts'
 import type { Workload } from './workloads.ts'
 
@@ -54,7 +55,8 @@ export async function whyUnusable(cgroupRoot: string): Promise<string | undefine
   const trees = (await directoriesIn(cgroupRoot)).filter(leadsToPods)
   if (trees.length === 0) return `${cgroupRoot} holds no kubepods: is containment.cgroupRoot the host's, and did the kubelet ever start?`
   for (const tree of trees) {
-    if (!(await exists(join(cgroupRoot, tree, 'cgroup.kill')))) return `${tree} has no cgroup.kill: Linux 5.14 or newer is needed`
+    if (!(await exists(join(cgroupRoot, tree, 'cgroup.kill')).catch(() => false)))
+      return `${tree} has no cgroup.kill: Linux 5.14 or newer is needed`
   }
   return undefined
 }
@@ -84,12 +86,6 @@ export const read = (directory: string, file: string): Promise<string | undefine
 const write = (directory: string, file: string, text: string): Promise<void> =>
   // Without O_CREAT, so that a wrong path creates no file.
   writeFile(join(directory, file), text, { flag: 'r+' }).catch(whenGone<void>(undefined))
-
-const exists = (path: string): Promise<boolean> =>
-  access(path).then(
-    () => true,
-    () => false,
-  )
 
 const whenGone =
   <T>(value: T) =>

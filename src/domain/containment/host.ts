@@ -1,7 +1,8 @@
 /** Facts about this host that affect containment. Adapter. */
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import { uptime } from 'node:os'
 import { join } from 'node:path'
+import { readOptional } from '../../lib/disk/files.ts'
 
 // Whether this node is a virtual machine, whose hypervisor can pause it with its watchdog.
 
@@ -19,12 +20,8 @@ const machineFiles: MachineFiles = {
 /** @returns true where the processor or the firmware says so; a guest that hides it is not recognised. */
 export function isGuest({ cpuinfo, marks }: MachineFiles = machineFiles): boolean {
   if (marks.some((mark) => existsSync(mark))) return true
-  try {
-    // A processor flag of x86 (CPUID leaf 1, ECX bit 31).
-    return /^flags\s*:.*\bhypervisor\b/m.test(readFileSync(cpuinfo, 'utf8'))
-  } catch {
-    return false
-  }
+  // A processor flag of x86 (CPUID leaf 1, ECX bit 31).
+  return /^flags\s*:.*\bhypervisor\b/m.test(readOptional(cpuinfo) ?? '')
 }
 
 // Notices that the host was suspended: the boot time counts the sleep, and the monotonic clock does not.
@@ -66,13 +63,10 @@ const UNITS_MS: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000,
 
 /** Undefined if the kubelet's configuration is not where kubeadm puts it. */
 export function kubeletStatusMs(kubeletDirectory: string): number | undefined {
-  try {
-    const text = readFileSync(join(kubeletDirectory, 'config.yaml'), 'utf8')
-    const [, duration = ''] = /^\s*"?nodeStatusUpdateFrequency"?:\s*(\S+)/m.exec(text) ?? []
-    const parts = [...duration.matchAll(/([\d.]+)(ms|s|m|h)/g)]
-    // kubeadm writes 0s for the default.
-    return parts.reduce((sum, [, count, unit = '']) => sum + Number(count) * (UNITS_MS[unit] ?? 0), 0) || DEFAULT_MS
-  } catch {
-    return undefined
-  }
+  const text = readOptional(join(kubeletDirectory, 'config.yaml'))
+  if (text === undefined) return undefined
+  const [, duration = ''] = /^\s*"?nodeStatusUpdateFrequency"?:\s*(\S+)/m.exec(text) ?? []
+  const parts = [...duration.matchAll(/([\d.]+)(ms|s|m|h)/g)]
+  // kubeadm writes 0s for the default.
+  return parts.reduce((sum, [, count, unit = '']) => sum + Number(count) * (UNITS_MS[unit] ?? 0), 0) || DEFAULT_MS
 }

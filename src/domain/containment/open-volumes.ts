@@ -1,12 +1,8 @@
-/**
- * Can this kernel still write to a volume that another node may take over? It can until the volume is unmounted and closed, whatever the
- * processes do. DRBD is left out: its survivors refuse such writes (docs/protocol/containment.md, "Open volumes"). Adapter.
- */
-import { readFileSync } from 'node:fs'
 import { lstat, readFile, readlink, realpath, stat } from 'node:fs/promises'
 import { basename, dirname, join, relative } from 'node:path'
 import * as z from 'zod/mini'
-import { replaceContent } from '../../lib/disk/files.ts'
+import { readOptional, replaceContent } from '../../lib/disk/files.ts'
+import { parseJson } from '../../lib/kubernetes/reading.ts'
 import { blockVolumeData, driverIn, namesIn, type NodePods, ifPresent, type Workload } from './workloads.ts'
 
 export interface OpenVolume {
@@ -171,12 +167,8 @@ const schema = z.object({
 })
 
 function readUses(file: string, bootId: string): readonly VolumeUse[] {
-  try {
-    const saved = schema.parse(JSON.parse(readFileSync(file, 'utf8')))
-    return saved.bootId === bootId ? saved.uses.map(({ name, podUid, path, device }) => ({ name, podUid, path, device })) : []
-  } catch {
-    return []
-  }
+  const saved = schema.safeParse(parseJson(readOptional(file))).data
+  return saved?.bootId === bootId ? saved.uses.map(({ name, podUid, path, device }) => ({ name, podUid, path, device })) : []
 }
 
 /** Saves in the background, because containment must not wait for a disk. The next call repeats a failed or skipped save. */

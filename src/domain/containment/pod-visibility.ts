@@ -1,9 +1,5 @@
-/**
- * Checks that the agent sees its node's pods. Finding none may mean a wrong directory, so the agent must find its own pod among both the
- * kubelet's directories and its cgroups. Adapter.
- */
-import { access } from 'node:fs/promises'
 import { join } from 'node:path'
+import { exists } from '../../lib/disk/files.ts'
 import { directoriesIn, isPopulated, podCgroups, populatedOutside, read, whyUnusable } from './cgroup.ts'
 import { leadsOwnGroup } from './process-group.ts'
 
@@ -27,7 +23,7 @@ export async function whyBlind(configuration: ContainmentConfiguration): Promise
     return 'the agent does not know its own pod: set ROOMFENCE_CONTAINMENT_POD_UID from metadata.uid, as deploy/30-agent.yaml has it'
   const directoryOf = (uid: string): string => join(kubeletDirectory, 'pods', uid)
   const elsewhere = `set containment.kubeletDirectory (chart: host.kubeletDirectory) to the kubelet's --root-dir`
-  if (!(await isThere(directoryOf(podUid))))
+  if (!(await exists(directoryOf(podUid))))
     return `${join(kubeletDirectory, 'pods')} does not show the agent's own pod ${podUid}, so it is not this kubelet's: ${elsewhere}`
   if (form === 'processGroup')
     return (await leadsOwnGroup(directoryOf(podUid)))
@@ -43,25 +39,15 @@ export async function whyBlind(configuration: ContainmentConfiguration): Promise
     return `${outside} has processes of Kata's pods, outside of the kubelet's cgroups: set sandbox_cgroup_only = true in Kata's configuration.toml`
   for (const [uid, folders] of cgroups) {
     // Check the cgroup last, because the pod may have just ended.
-    if (!(await isThere(directoryOf(uid))) && (await isPopulated(folders)))
+    if (!(await exists(directoryOf(uid))) && (await isPopulated(folders)))
       return `pod ${uid} runs, and ${join(kubeletDirectory, 'pods')} does not show it: is there another kubelet? Else ${elsewhere}`
   }
   return undefined
 }
 
 async function hasProcessGroups(pods: string): Promise<boolean> {
-  for (const uid of await directoriesIn(pods)) if (await isThere(join(pods, uid, 'pgid'))) return true
+  for (const uid of await directoriesIn(pods)) if (await exists(join(pods, uid, 'pgid'))) return true
   return false
-}
-
-const isThere = async (path: string): Promise<boolean> => {
-  try {
-    await access(path)
-    return true
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return false
-    throw error
-  }
 }
 
 // Finds the agent's own pod when the manifest does not pass its uid, as in the DaemonSet of the first release.

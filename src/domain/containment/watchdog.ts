@@ -2,6 +2,8 @@
 import { spawnSync } from 'node:child_process'
 import { closeSync, constants, existsSync, openSync, readFileSync, statSync, write, writeSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
+import { readOptional } from '../../lib/disk/files.ts'
+import { parseJson } from '../../lib/kubernetes/reading.ts'
 import type { Clock } from '../../lib/time/clock.ts'
 import { deviceNumber } from './open-volumes.ts'
 
@@ -52,9 +54,9 @@ export function openWatchdog(configuration: WatchdogConfiguration, setTimeoutOf:
   const givenMs = readTimeoutMs(timeoutFile)
   const mayDisarm = !isNowayout(nowayoutFile)
   const folder = dirname(timeoutFile)
-  const identity = textOrNone(join(folder, 'identity'))
+  const identity = readOptional(join(folder, 'identity'))
   refuseAnother(device, folder, identity)
-  const options = textOrNone(join(folder, 'options'))
+  const options = readOptional(join(folder, 'options'))
   refuseUnreliable(device, folder, identity, options)
   if (timeoutSeconds !== undefined && givenMs !== timeoutSeconds * 1000) setTimeoutOf(device, timeoutSeconds)
   const descriptor = open(device)
@@ -133,7 +135,7 @@ function numberedDevice({ device, timeoutFile }: Device): string {
 
 /** The timeout that the watchdog would have, without starting it. Undefined if there is no such device. */
 export function expectedTimeoutMs({ timeoutFile, timeoutSeconds }: Device): number | undefined {
-  const current = Number(textOrNone(timeoutFile))
+  const current = Number(readOptional(timeoutFile))
   return current > 0 ? (timeoutSeconds ?? current) * 1000 : undefined
 }
 
@@ -169,7 +171,7 @@ function refuseAnother(device: string, folder: string, identity: string | undefi
   const stat = statSync(device, { bigint: true, throwIfNoEntry: false })
   if (!stat?.isCharacterDevice()) return
   const seen = deviceNumber(stat.rdev)
-  const known = textOrNone(join(folder, 'dev'))
+  const known = readOptional(join(folder, 'dev'))
   if (known === seen) return
   throw new WatchdogError(
     'another',
@@ -190,7 +192,7 @@ function refuseUnreliable(device: string, folder: string, identity: string | und
   }
   // Older kernels do not show the options. Intel AMT's is the alarm-only device that is known to come first on a host.
   if (identity === 'iamt_wdt' || (Number(options) & WDIOF_ALARMONLY) !== 0) refuse('only raises an alarm, and does not reset the node')
-  if (options !== undefined && (Number(options) & WDIOF_MAGICCLOSE) === 0 && textOrNone(join(folder, 'nowayout')) !== '1')
+  if (options !== undefined && (Number(options) & WDIOF_MAGICCLOSE) === 0 && readOptional(join(folder, 'nowayout')) !== '1')
     refuse('has no magic close, so it stops when the agent dies')
 }
 
@@ -207,7 +209,7 @@ type Device = Extract<WatchdogConfiguration, { kind: 'device' }>
 
 function timeoutOfOpened(descriptor: number, { timeoutFile, timeoutSeconds }: Device, identity: string | undefined): number {
   try {
-    const state = textOrNone(join(dirname(timeoutFile), 'state'))
+    const state = readOptional(join(dirname(timeoutFile), 'state'))
     if (state !== undefined && state !== 'active')
       throw new WatchdogError('another', `watchdog ${identity ?? timeoutFile} is ${state} after it was opened: its timer does not run`)
     const timeoutMs = readTimeoutMs(timeoutFile)
@@ -221,14 +223,6 @@ function timeoutOfOpened(descriptor: number, { timeoutFile, timeoutSeconds }: De
     writeSync(descriptor, 'V')
     closeSync(descriptor)
     throw error
-  }
-}
-
-function textOrNone(file: string): string | undefined {
-  try {
-    return readFileSync(file, 'utf8').trim()
-  } catch {
-    return undefined
   }
 }
 
@@ -330,13 +324,10 @@ export class WatchdogTrial {
 }
 
 function readMeasured(file: string, bootId: string): MeasuredReset | undefined {
-  try {
-    const saved = JSON.parse(readFileSync(file, 'utf8')) as MeasuredReset & { readonly bootId: string }
-    const { timeoutMs, afterMs, at, isSurvived } = saved
-    if (isSurvived) return { timeoutMs, afterMs, at, isSurvived }
-    // In the same boot there has been no reset.
-    return saved.bootId === bootId || ![timeoutMs, afterMs].every(Number.isSafeInteger) ? undefined : { timeoutMs, afterMs, at }
-  } catch {
-    return undefined
-  }
+  const saved = parseJson(readOptional(file)) as (MeasuredReset & { readonly bootId: string }) | undefined
+  if (!saved) return undefined
+  const { timeoutMs, afterMs, at, isSurvived } = saved
+  if (isSurvived) return { timeoutMs, afterMs, at, isSurvived }
+  // In the same boot there has been no reset.
+  return saved.bootId === bootId || ![timeoutMs, afterMs].every(Number.isSafeInteger) ? undefined : { timeoutMs, afterMs, at }
 }

@@ -5,6 +5,7 @@
 import { open, readdir, readFile } from 'node:fs/promises'
 import { basename, join } from 'node:path'
 import { replaceContent } from '../../lib/disk/files.ts'
+import { listAt, mapAt, parseJson } from '../../lib/kubernetes/reading.ts'
 
 /** A pod to contain. Labels and namespace are not known here. */
 export interface Workload {
@@ -41,11 +42,9 @@ export interface NodePods {
 export class WorkloadFinder {
   readonly #options: NodePods
   readonly #knownByName = new Set<string>()
-  readonly #sharedVolumes: ReturnType<typeof sharedVolumesOf>
 
   constructor(options: NodePods) {
     this.#options = options
-    this.#sharedVolumes = sharedVolumesOf(new Set(options.localDrivers))
   }
 
   async find(): Promise<readonly Workload[]> {
@@ -71,18 +70,11 @@ export class WorkloadFinder {
       ? { podUid, directory, volumePaths }
       : undefined
   }
-}
 
-/** The kubelet's metadata of a block volume. For a file system it lies beside the mount. */
-export const blockVolumeData = (kubeletDirectory: string, volume: string): string =>
-  join(kubeletDirectory, 'plugins', 'kubernetes.io', 'csi', 'volumeDevices', volume, 'data', 'vol_data.json')
-
-/** Lists the directories of a pod's shared volumes. */
-const sharedVolumesOf =
-  (localDrivers: ReadonlySet<string>) =>
-  async (directory: string, dataOf: (volume: string) => string): Promise<readonly string[]> => {
+  /** Lists the directories of a pod's shared volumes. */
+  async #sharedVolumes(directory: string, dataOf: (volume: string) => string): Promise<readonly string[]> {
     const isShared = async (plugin: string, volume: string): Promise<boolean> =>
-      plugin !== 'kubernetes.io~csi' || !localDrivers.has(await driverIn(dataOf(join(directory, plugin, volume))))
+      plugin !== 'kubernetes.io~csi' || !this.#options.localDrivers.includes(await driverIn(dataOf(join(directory, plugin, volume))))
     const plugins = (await namesIn(directory)).filter((plugin) => !localPlugins.has(plugin))
     const volumes = await Promise.all(
       plugins.map(async (plugin) => {
@@ -93,16 +85,17 @@ const sharedVolumesOf =
     )
     return volumes.flat()
   }
+}
+
+/** The kubelet's metadata of a block volume. For a file system it lies beside the mount. */
+export const blockVolumeData = (kubeletDirectory: string, volume: string): string =>
+  join(kubeletDirectory, 'plugins', 'kubernetes.io', 'csi', 'volumeDevices', volume, 'data', 'vol_data.json')
 
 /** The kubelet's metadata of a CSI volume. The fields are missing until it has written that file. */
 export async function volumeData(file: string): Promise<{ readonly driverName?: string; readonly volumeHandle?: string }> {
   const { text } = await beginningOf(file, MAX_VOLUME_DATA)
-  try {
-    const { driverName, volumeHandle } = JSON.parse(text) as Readonly<Record<string, unknown>>
-    return { ...(typeof driverName === 'string' && { driverName }), ...(typeof volumeHandle === 'string' && { volumeHandle }) }
-  } catch {
-    return {}
-  }
+  const { driverName, volumeHandle } = mapAt(parseJson(text))
+  return { ...(typeof driverName === 'string' && { driverName }), ...(typeof volumeHandle === 'string' && { volumeHandle }) }
 }
 
 /** Empty if it is unknown. */
@@ -176,10 +169,5 @@ export async function writeServing(stateDirectory: string, podUids: readonly str
 
 /** A missing or damaged file reads as empty. */
 export async function readServing(stateDirectory: string): Promise<readonly string[]> {
-  try {
-    const podUids: unknown = JSON.parse(await readFile(fileIn(stateDirectory), 'utf8'))
-    return Array.isArray(podUids) ? podUids.map(String) : []
-  } catch {
-    return []
-  }
+  return listAt(parseJson(await readFile(fileIn(stateDirectory), 'utf8').catch(() => undefined))).map(String)
 }

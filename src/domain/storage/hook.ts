@@ -5,6 +5,7 @@ import { runProgram } from '../../lib/exec.ts'
 import { Connections } from '../../lib/http/connections.ts'
 import { request } from '../../lib/http/request.ts'
 import type { KubeClient } from '../../lib/kubernetes/client.ts'
+import { parseJson } from '../../lib/kubernetes/reading.ts'
 import { paths } from '../../lib/kubernetes/resources.ts'
 import { persistentVolumeView, volumeAttributes } from '../../lib/kubernetes/volumes.ts'
 import { messageOf } from '../../lib/problem.ts'
@@ -37,12 +38,8 @@ export const unknownData = (reason: string): DataAnswer => ({ data: 'unknown', r
 
 /** An incomplete or invalid answer gives `unknown`. */
 function parseAnswer(text: string): DataAnswer {
-  let value: unknown
-  try {
-    value = JSON.parse(text)
-  } catch {
-    return unknownData('its answer is not valid JSON')
-  }
+  const value = parseJson(text)
+  if (value === undefined) return unknownData('its answer is not valid JSON')
   const parsed = answerSchema.safeParse(value, { error: ({ input }) => (input === undefined ? 'missing' : undefined) })
   if (parsed.success) return { data: parsed.data.data, reason: parsed.data.reason }
   const [issue] = parsed.error.issues

@@ -2,7 +2,7 @@
 import { isIPv6 } from 'node:net'
 import { Connections, type Tls } from '../../lib/http/connections.ts'
 import { request } from '../../lib/http/request.ts'
-import { at, listAt, numberAt, textAt, texts } from '../../lib/kubernetes/reading.ts'
+import { at, listAt, numberAt, parseJson, textAt, texts } from '../../lib/kubernetes/reading.ts'
 import { resourceOfHandle } from '../../lib/kubernetes/volumes.ts'
 import { Poll } from '../../lib/time/poll.ts'
 import type { Env } from '../env.ts'
@@ -29,12 +29,9 @@ const SERVICE = 'linstor-controller'
 type SecretData = Readonly<Record<string, string>>
 
 function dataOf(secret: string): SecretData {
-  try {
-    const { data } = JSON.parse(secret) as { readonly data?: Readonly<Record<string, string>> }
-    if (data) return data
-  } catch {
-    // Usually the Secret was given as YAML.
-  }
+  const data = at(parseJson(secret), 'data')
+  if (data) return data as SecretData
+  // Usually the Secret was given as YAML.
   throw new Error('the Secret for LINSTOR must be given as JSON: kubectl get secret NAME -o json')
 }
 
@@ -139,7 +136,7 @@ class ControllerRecovery {
     if (this.#state === 'unread') return 'over'
     const { ask, close } = linstorAt({ url, timeoutMs: RECOVERY_TIMEOUT_MS, maxLength: RECOVERY_MAX_LENGTH })
     const view = await ask('view/resources').finally(close)
-    const replicas = listAt({ view }, 'view').filter(
+    const replicas = listAt(view).filter(
       (replica) => !this.#fenced.includes(textAt(replica, 'node_name')) && !texts(listAt(replica, 'flags')).includes('DISKLESS'),
     )
     const isReported = (replica: unknown): boolean => listAt(replica, 'volumes').some((volume) => textAt(volume, 'device_path') !== '')

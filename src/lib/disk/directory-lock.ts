@@ -3,9 +3,11 @@
  * ends with the process. A `lock` file names the holder for operators.
  */
 import { randomBytes } from 'node:crypto'
-import { closeSync, linkSync, openSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { once } from 'node:events'
+import { closeSync, linkSync, openSync, readdirSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { connect, createServer, type Server } from 'node:net'
 import { join } from 'node:path'
+import { readOptional } from './files.ts'
 import { DurableError, errnoOf, refusedBySystem } from './state-file.ts'
 
 export interface DirectoryLock {
@@ -14,18 +16,15 @@ export interface DirectoryLock {
 
 const LOCK = 'lock.sock'
 
-function listen(address: string, onWanted: () => void): Promise<Server> {
-  return new Promise((resolve, reject) => {
-    const server = createServer((socket) => {
-      socket.destroy()
-      onWanted()
-    })
-    server.once('error', reject)
-    server.listen({ path: address }, () => {
-      server.unref()
-      resolve(server)
-    })
+async function listen(address: string, onWanted: () => void): Promise<Server> {
+  const server = createServer((socket) => {
+    socket.destroy()
+    onWanted()
   })
+  // A later error, such as a failed accept, must not end the holder.
+  server.on('error', () => {})
+  await once(server.listen({ path: address }), 'listening')
+  return server.unref()
 }
 
 const isAnswered = (address: string): Promise<boolean> =>
@@ -57,7 +56,7 @@ export async function lockDirectory(directory: string, onWanted: () => void = ()
     new DurableError(
       'locked',
       directory,
-      `it is in use by another program (${holderIn(holderFile)})`,
+      `it is in use by another program (${readOptional(holderFile) ?? 'unknown process'})`,
       'stop that program, or give this one a directory of its own (stateDirectory)',
     )
   let server: Server | undefined
@@ -104,14 +103,6 @@ function isLinked(from: string, to: string): boolean {
   } catch (cause) {
     if (errnoOf(cause) === 'EEXIST') return false
     throw cause
-  }
-}
-
-function holderIn(file: string): string {
-  try {
-    return readFileSync(file, 'utf8').trim()
-  } catch {
-    return 'unknown process'
   }
 }
 

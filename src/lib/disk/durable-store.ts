@@ -1,16 +1,8 @@
-/**
- * State that must survive a crash, as one value in one file: written aside, fsynced, renamed, directory fsynced, and only then announced.
- * What is found damaged or missing is an error, never an empty state: a voter that forgot its promises must not vote (docs/protocol/membership.md).
- *
- * In the directory: `NAME.state` (the value), `NAME.previous` (the one before, for operators: it is never loaded, as it lacks promises),
- * `NAME.exists` (proof that there was a value), `NAME.new` (being written) and `lock`.
- */
-import { constants } from 'node:fs'
-import { access, link, mkdir, readFile, rm } from 'node:fs/promises'
+import { link, mkdir, readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { messageOf } from '../problem.ts'
 import { type DirectoryLock, lockDirectory } from './directory-lock.ts'
-import { type Disk, realDisk, syncPath } from './files.ts'
+import { type Disk, exists, realDisk, syncPath } from './files.ts'
 import { decodeStateFile, DurableError, type DurableErrorCode, encodeStateFile, errnoOf, refusedBySystem } from './state-file.ts'
 
 /** `empty`: no value was ever saved. `damaged`: the value is unreadable, and `isReplaceable` allows overwriting it. */
@@ -31,15 +23,8 @@ export interface DurableStore<T> {
   close(): Promise<void>
 }
 
-async function exists(file: string): Promise<boolean> {
-  try {
-    await access(file, constants.F_OK)
-    return true
-  } catch (cause) {
-    if (errnoOf(cause) === 'ENOENT') return false
-    throw refusedBySystem(file, 'looking for the file', cause)
-  }
-}
+const isPresent = (file: string): Promise<boolean> =>
+  exists(file).catch((cause: unknown) => Promise.reject(refusedBySystem(file, 'looking for the file', cause)))
 
 async function writeSynced(file: string, bytes: Buffer, disk: Disk): Promise<void> {
   const handle = await disk.open(file, 'w', 0o600)
@@ -61,7 +46,7 @@ async function loadFrom<T>(files: Files, parse: (value: unknown) => T): Promise<
   } catch (cause) {
     if (errnoOf(cause) !== 'ENOENT') throw refusedBySystem(files.state, 'reading the state', cause)
     for (const trace of [files.exists, files.previous])
-      if (await exists(trace))
+      if (await isPresent(trace))
         throw new DurableError('lost', files.state, `it is gone, but ${trace} shows that it was there`, BACKUP_IS_NO_WAY)
     return { kind: 'empty' }
   }

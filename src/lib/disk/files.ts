@@ -1,7 +1,8 @@
 /** Reads files up to a size limit, and replaces them atomically. Adapter. */
-import { closeSync, createReadStream, openSync, readSync } from 'node:fs'
-import { type FileHandle, open, rename, writeFile } from 'node:fs/promises'
+import { closeSync, createReadStream, openSync, readFileSync, readSync, statSync } from 'node:fs'
+import { access, type FileHandle, open, rename, writeFile } from 'node:fs/promises'
 import { dirname } from 'node:path'
+import { errnoOf } from './state-file.ts'
 
 // Reads a user's file up to a size limit, so that a wrong or endless file is refused at once.
 
@@ -31,13 +32,13 @@ export function readLimited(file: string, maxBytes: number): Buffer {
   }
 }
 
-/** @throws TooLargeError */
-export async function readLimitedStream(stream: AsyncIterable<Buffer>, name: string, maxBytes: number): Promise<Buffer> {
-  const pieces: Buffer[] = []
+/** Rejects with the result of `tooLarge`, and reads no further. */
+export async function readLimitedStream(stream: AsyncIterable<Uint8Array>, maxBytes: number, tooLarge: () => Error): Promise<Buffer> {
+  const pieces: Uint8Array[] = []
   let total = 0
   for await (const piece of stream) {
     total += piece.length
-    if (total > maxBytes) throw new TooLargeError(name, maxBytes)
+    if (total > maxBytes) throw tooLarge()
     pieces.push(piece)
   }
   return Buffer.concat(pieces)
@@ -48,7 +49,36 @@ export const readSmallFile = (file: string): Buffer => readLimited(file, MIB)
 
 /** The same, without blocking on a slow disk. */
 export const readSmallFileAsync = async (file: string): Promise<string> =>
-  (await readLimitedStream(createReadStream(file), file, MIB)).toString()
+  (await readLimitedStream(createReadStream(file), MIB, () => new TooLargeError(file, MIB))).toString()
+
+/** The trimmed text, or undefined if the file cannot be read for any reason. */
+export function readOptional(file: string): string | undefined {
+  try {
+    return readFileSync(file, 'utf8').trim()
+  } catch {
+    return undefined
+  }
+}
+
+/** False if the path is missing. Rejects after any other error. */
+export async function exists(path: string): Promise<boolean> {
+  try {
+    await access(path)
+    return true
+  } catch (error) {
+    if (errnoOf(error) === 'ENOENT') return false
+    throw error
+  }
+}
+
+/** Changes when one of the files is written, replaced, created or removed. */
+export const stampOf = (files: readonly string[]): string =>
+  files
+    .map((file) => {
+      const stat = statSync(file, { throwIfNoEntry: false })
+      return stat ? `${stat.ino} ${stat.mtimeMs} ${stat.size}` : '-'
+    })
+    .join()
 
 // Replaces a file atomically and durably.
 

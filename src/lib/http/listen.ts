@@ -1,4 +1,5 @@
 /** Listens on IPv4 and IPv6, or on IPv4 alone if the host has no IPv6. Adapter. */
+import { once } from 'node:events'
 import type { AddressInfo, Server } from 'node:net'
 
 export interface ListenOptions {
@@ -22,12 +23,7 @@ export async function listenOn(server: Server, options: ListenOptions): Promise<
   }
 }
 
-function listenAt(server: Server, options: ListenOptions): Promise<number> {
-  return new Promise((resolve, reject) => {
-    server.once('error', reject)
-    server.listen({ ...options }, () => {
-      server.removeListener('error', reject)
-      resolve((server.address() as AddressInfo).port)
-    })
-  })
+async function listenAt(server: Server, options: ListenOptions): Promise<number> {
+  await once(server.listen({ ...options }), 'listening')
+  return (server.address() as AddressInfo).port
 }

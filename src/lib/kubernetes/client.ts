@@ -4,8 +4,8 @@ import { firstAnswer, type HttpAnswer, LongAnswerError, request } from '../http/
 import { messageOf } from '../problem.ts'
 import { Semaphore } from '../time/poll.ts'
 import type { Credentials } from './credentials.ts'
-import { errorOfAnswer, isKubeError, KubeError } from './errors.ts'
-import { at } from './reading.ts'
+import { callError, errorOfAnswer, isKubeError, KubeError, type KubeErrorCode } from './errors.ts'
+import { at, textAt } from './reading.ts'
 
 export interface KubeClientOptions {
   readonly credentials: Credentials
@@ -13,9 +13,8 @@ export interface KubeClientOptions {
   readonly servers?: (() => readonly string[]) | undefined
   /** Longest wait for one answer, body included. */
   readonly timeoutMs?: number
-  readonly userAgent?: string
-  /** Called after every call, for metrics: how it ended (a code of `KubeError` or `ok`) and how long it took. */
-  readonly onCall?: (call: { readonly method: string; readonly outcome: string; readonly durationMs: number }) => void
+  /** Called after every call, for metrics: how it ended (a code of `KubeError` or `ok`) . */
+  readonly onCall?: (call: { readonly method: string; readonly outcome: string }) => void
 }
 
 export interface CallOptions {
@@ -121,10 +120,8 @@ export function createKubeClient(options: KubeClientOptions): KubeClient {
   const semaphore = new Semaphore(MAX_CONCURRENT_PAGES)
 
   const callText = (call: Call, callOptions: CallOptions | undefined): Promise<string> => textOf(options, ways, call, callOptions)
-  const callJson = async (call: Call, callOptions: CallOptions | undefined): Promise<unknown> => {
-    const text = await callText(call, callOptions)
-    return parseAnswer(call, text)
-  }
+  const callJson = async (call: Call, callOptions: CallOptions | undefined): Promise<unknown> =>
+    parseAnswer(call, await callText(call, callOptions))
   const patch = (contentType: string) => (path: string, body: unknown, patchOptions?: PatchOptions) =>
     callJson({ method: 'PATCH', path: patchOptions?.isDryRun === true ? `${path}?dryRun=All` : path, contentType, body }, patchOptions)
 
@@ -162,20 +159,14 @@ export function createKubeClient(options: KubeClientOptions): KubeClient {
 }
 
 /** Retries only if the first attempt had no effect: after a closed keep-alive connection, or with new credentials. */
-async function send({ credentials, userAgent }: KubeClientOptions, { through, call, signal, may }: Sending): Promise<HttpAnswer> {
+async function send({ credentials }: KubeClientOptions, { through, call, signal, may }: Sending): Promise<HttpAnswer> {
   through.review()
   const attempt = async (isRefused: boolean): Promise<HttpAnswer> => {
     const authorization = await credentials.authorization(isRefused)
-    if (may?.() === false)
-      throw new KubeError('unavailable', `${call.method} ${call.path}: not sent, this agent may not act now`, {
-        method: call.method,
-        path: call.path,
-        status: 0,
-        reason: 'NoPermit',
-      })
+    if (may?.() === false) throw callError('unavailable', call, 'not sent, this agent may not act now', { status: 0, reason: 'NoPermit' })
     const headers = {
       accept: call.accept ?? 'application/json',
-      'user-agent': userAgent ?? 'roomfence',
+      'user-agent': 'roomfence',
       ...(authorization === undefined ? {} : { authorization }),
       ...(call.body === undefined ? {} : { 'content-type': call.contentType ?? 'application/json' }),
     }
@@ -184,7 +175,7 @@ async function send({ credentials, userAgent }: KubeClientOptions, { through, ca
   }
   // A kept-alive connection that the server closed meanwhile: the call was not served. Not for POST, which might have been.
   const sent = await attempt(false).catch((error: unknown) => {
-    if (signal.aborted || call.method === 'POST' || networkCode(error) !== 'ECONNRESET') throw error
+    if (signal.aborted || call.method === 'POST' || textAt(error, 'code') !== 'ECONNRESET') throw error
     return attempt(false)
   })
   if (sent.status !== 401) return sent
@@ -205,8 +196,7 @@ interface Ways {
 }
 
 async function textOf(options: KubeClientOptions, ways: Ways, call: Call, callOptions: CallOptions | undefined): Promise<string> {
-  const startedMs = performance.now()
-  const finished = (outcome: string) => options.onCall?.({ method: call.method, outcome, durationMs: performance.now() - startedMs })
+  const finished = (outcome: string) => options.onCall?.({ method: call.method, outcome })
   const limitMs = callOptions?.timeoutMs ?? options.timeoutMs ?? DEFAULT_TIMEOUT_MS
   const timeout = new CallTimeout(limitMs, callOptions?.signal)
   const { signal } = timeout
@@ -299,8 +289,8 @@ async function listPages<T>(getPage: (path: string) => Promise<unknown>, path: s
       continue
     }
     for (const item of page.items ?? []) {
-      const kept = options.project(item)
-      if (kept !== undefined) items.push(kept)
+      const projected = options.project(item)
+      if (projected !== undefined) items.push(projected)
     }
     continueFrom = page.metadata?.continue ?? ''
     if (continueFrom === '') return { items, resourceVersion: page.metadata?.resourceVersion ?? '' }
@@ -333,14 +323,9 @@ async function* linesOf(body: AsyncIterable<Uint8Array>): AsyncGenerator<string,
   const decoder = new TextDecoder()
   let rest = ''
   for await (const chunk of body) {
-    rest += decoder.decode(chunk, { stream: true })
-    let end = rest.indexOf('\n')
-    while (end >= 0) {
-      const line = rest.slice(0, end)
-      rest = rest.slice(end + 1)
-      if (line.trim() !== '') yield line
-      end = rest.indexOf('\n')
-    }
+    const lines = (rest + decoder.decode(chunk, { stream: true })).split('\n')
+    rest = lines.pop() ?? ''
+    for (const line of lines) if (line.trim() !== '') yield line
   }
 }
 
@@ -349,36 +334,16 @@ function parseAnswer(call: Call, text: string): unknown {
   try {
     return JSON.parse(text)
   } catch (error) {
-    throw new KubeError('bad-answer', `${call.method} ${call.path}: the answer is not JSON: ${text.slice(0, 80)}`, {
-      ...call,
-      status: 200,
-      reason: 'NotJson',
-      cause: error,
-    })
+    throw callError('bad-answer', call, `the answer is not JSON: ${text.slice(0, 80)}`, { status: 200, reason: 'NotJson', cause: error })
   }
 }
 
 function networkError(call: Call, cause: unknown, isAborted: boolean, timedOutAfterMs: number | undefined): KubeError {
-  const detail = { method: call.method, path: call.path, status: 0, cause }
-  if (isAborted) return new KubeError('aborted', `${call.method} ${call.path}: stopped by us`, { ...detail, reason: 'Aborted' })
-  if (timedOutAfterMs !== undefined) {
-    return new KubeError('timeout', `${call.method} ${call.path}: no answer within ${timedOutAfterMs} ms`, {
-      ...detail,
-      reason: 'Timeout',
-    })
-  }
-  if (cause instanceof LongAnswerError)
-    return new KubeError('bad-answer', `${call.method} ${call.path}: ${cause.message}`, { ...detail, reason: TOO_LONG })
-  const code = networkCode(cause)
-  return new KubeError('unavailable', `${call.method} ${call.path}: ${messageOf(cause)}`, {
-    ...detail,
-    reason: code ?? 'NetworkError',
-  })
-}
-
-function networkCode(error: unknown): string | undefined {
-  const code = (error as { code?: unknown } | undefined)?.code
-  return typeof code === 'string' ? code : undefined
+  const failure = (code: KubeErrorCode, text: string, reason: string) => callError(code, call, text, { status: 0, reason, cause })
+  if (isAborted) return failure('aborted', 'stopped by us', 'Aborted')
+  if (timedOutAfterMs !== undefined) return failure('timeout', `no answer within ${timedOutAfterMs} ms`, 'Timeout')
+  if (cause instanceof LongAnswerError) return failure('bad-answer', cause.message, TOO_LONG)
+  return failure('unavailable', messageOf(cause), textAt(cause, 'code') || 'NetworkError')
 }
 
 /** Asks the API server whether this client has a right. */

@@ -6,9 +6,10 @@ import { existsSync, statSync } from 'node:fs'
 import { delimiter, dirname, resolve } from 'node:path'
 import { type Cluster, newClusters, newContexts, newUsers, type User } from '@kubernetes/client-node/dist/config_types.js'
 import { parse } from 'yaml'
-import { MIB, readLimited } from '../disk/files.ts'
+import { MIB, readLimited, stampOf } from '../disk/files.ts'
 import type { Tls } from '../http/connections.ts'
 import { messageOf } from '../problem.ts'
+import { at, listAt, textAt } from './reading.ts'
 
 export class CredentialsError extends Error {
   readonly code: 'unreadable' | 'invalid' | 'missing'
@@ -88,14 +89,6 @@ class ReloadedFiles<T> {
   }
 }
 
-const stampOf = (files: readonly string[]): string =>
-  files
-    .map((file) => {
-      const stat = statSync(file, { throwIfNoEntry: false })
-      return stat ? `${stat.ino} ${stat.mtimeMs} ${stat.size}` : '-'
-    })
-    .join()
-
 /** The current context of a kubeconfig file or of a list as in `KUBECONFIG`, unless `context` names another. */
 export function kubeconfigCredentials(file: string, context?: string): Credentials {
   const { current } = new ReloadedFiles(() => readKubeconfig(file, context))
@@ -133,39 +126,26 @@ function readKubeconfig(file: string, context: string | undefined): FromFiles<Ku
   const document = mergeKubeconfigs(files, readDocument)
   const wanted = context ?? document['current-context']
   if (typeof wanted !== 'string' || wanted === '') throw new CredentialsError('invalid', `kubeconfig ${file}: current-context is not set`)
-  const named = <T>(kind: string, read: () => readonly T[], name: string, nameOf: (item: T) => string): T => {
+  const named = <T extends { readonly name: string }>(kind: string, read: () => readonly T[], name: string): T => {
     let items: readonly T[]
     try {
       items = read()
     } catch (error) {
       throw new CredentialsError('invalid', `kubeconfig ${file}: ${kind}s: ${messageOf(error)}`, error)
     }
-    const found = items.find((item) => nameOf(item) === name)
+    const found = items.find((item) => item.name === name)
     if (found === undefined) {
-      const known = items.map(nameOf).join(', ') || 'none'
+      const known = items.map((item) => item.name).join(', ') || 'none'
       throw new CredentialsError('invalid', `kubeconfig ${file}: there is no ${kind} named "${name}"; there are: ${known}`)
     }
     return found
   }
-  const inUse = named(
-    'context',
-    () => newContexts(document.contexts),
-    wanted,
-    (item) => item.name,
-  )
-  const cluster = named<Cluster>(
-    'cluster',
-    () => newClusters(document.clusters),
-    inUse.cluster,
-    (item) => item.name,
-  )
-  const user = named<User>(
-    'user',
-    () => newUsers(document.users),
-    inUse.user,
-    (item) => item.name,
-  )
-  const userTokenFile = tokenFileOfUser(document.users, user.name)
+  const inUse = named('context', () => newContexts(document.contexts), wanted)
+  const cluster = named<Cluster>('cluster', () => newClusters(document.clusters), inUse.cluster)
+  const user = named<User>('user', () => newUsers(document.users), inUse.user)
+  // kubectl knows `users[].user.tokenFile`, and client-node does not. A token in a file is replaced while we run.
+  const userEntry = listAt(document.users).find((entry) => at(entry, 'name') === user.name)
+  const userTokenFile = textAt(userEntry, 'user', 'tokenFile')
   const bytes = (base64: string | undefined, path: string | undefined, what: string): Buffer | undefined => {
     if (base64 !== undefined && base64 !== '') return Buffer.from(base64, 'base64')
     if (path === undefined || path === '') return undefined
@@ -184,15 +164,15 @@ function readKubeconfig(file: string, context: string | undefined): FromFiles<Ku
       ...(cert === undefined ? {} : { cert }),
       ...(key === undefined ? {} : { key }),
     },
-    authorization: userTokenFile === undefined ? authorizationOf(user, cluster) : new BearerTokenFile(userTokenFile).authorization,
+    authorization: userTokenFile === '' ? authorizationOf(user, cluster) : new BearerTokenFile(userTokenFile).authorization,
   }
   return { value, files }
 }
 
 function authorizationOf(user: User, cluster: Cluster): Credentials['authorization'] {
   const provider: unknown = user.authProvider
-  const providerFile = tokenFileOf(provider)
-  if (providerFile !== undefined) return new BearerTokenFile(providerFile).authorization
+  const providerFile = at(provider, 'config', 'tokenFile')
+  if (typeof providerFile === 'string') return new BearerTokenFile(providerFile).authorization
   if (user.exec !== undefined && user.exec !== null) return new CredentialPlugin(user, cluster).authorization
   if (user.token !== undefined && user.token !== '') return async () => `Bearer ${user.token ?? ''}`
   if (user.username !== undefined && user.username !== '') {
@@ -200,20 +180,6 @@ function authorizationOf(user: User, cluster: Cluster): Credentials['authorizati
     return async () => `Basic ${basic}`
   }
   return provider === undefined || provider === null ? async () => undefined : new CredentialPlugin(user, cluster).authorization
-}
-
-/** `users[].user.tokenFile`, as kubectl knows it: client-node does not, and a token in a file is replaced while we run. */
-function tokenFileOfUser(users: unknown, name: string): string | undefined {
-  const entries = Array.isArray(users)
-    ? (users as readonly { readonly name?: unknown; readonly user?: { readonly tokenFile?: unknown } }[])
-    : []
-  const file = entries.find((entry) => entry.name === name)?.user?.tokenFile
-  return typeof file === 'string' && file !== '' ? file : undefined
-}
-
-function tokenFileOf(provider: unknown): string | undefined {
-  const config = (provider as { config?: { tokenFile?: unknown } } | undefined)?.config
-  return typeof config?.tokenFile === 'string' ? config.tokenFile : undefined
 }
 
 /** Credential plugins (exec, oidc, clouds): the only case that is worth the whole of client-node's KubeConfig. */

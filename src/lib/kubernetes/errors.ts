@@ -1,4 +1,5 @@
 /** What can go wrong with a call to the API server, as one typed error (Kubernetes API conventions, "Response Status Kind"). */
+import { numberAt, parseJson, textAt } from './reading.ts'
 
 export type KubeErrorCode =
   | 'not-found'
@@ -61,69 +62,41 @@ export const ignoring =
 /** Nothing was decided by the server: the same call may succeed later. */
 export const isTransient = (error: unknown): boolean => isKubeError(error, 'unavailable', 'timeout', 'too-many-requests', 'server-error')
 
-interface StatusBody {
-  readonly reason?: string
-  readonly message?: string
-  readonly details?: { readonly retryAfterSeconds?: number }
-}
+type Call = Pick<KubeErrorDetail, 'method' | 'path'>
+
+/** An error whose message starts with the call. */
+export const callError = (
+  code: KubeErrorCode,
+  { method, path }: Call,
+  text: string,
+  detail: Omit<KubeErrorDetail, keyof Call>,
+): KubeError => new KubeError(code, `${method} ${path}: ${text}`, { method, path, ...detail })
 
 /** The error of an answer with a status of 400 and above. `body` is the text of the answer; a Status object when the server made it. */
-export function errorOfAnswer(
-  call: { readonly method: string; readonly path: string },
-  status: number,
-  body: string,
-  retryAfter: string | undefined,
-): KubeError {
-  const parsed = statusOf(body)
-  const reason = parsed.reason ?? ''
-  const seconds =
-    retryAfter === null || retryAfter === undefined || retryAfter === '' ? parsed.details?.retryAfterSeconds : Number(retryAfter)
-  const message = parsed.message ?? (body.slice(0, 300).trim() || `HTTP ${status}`)
-  return new KubeError(codeOf(status, reason), `${call.method} ${call.path}: ${message}`, {
-    ...call,
+export function errorOfAnswer(call: Call, status: number, body: string, retryAfter: string | undefined): KubeError {
+  const parsed = parseJson(body)
+  const reason = textAt(parsed, 'reason')
+  const seconds = retryAfter ? Number(retryAfter) : numberAt(parsed, 'details', 'retryAfterSeconds')
+  const message = textAt(parsed, 'message') || body.slice(0, 300).trim() || `HTTP ${status}`
+  return callError(codeOf(status, reason), call, message, {
     status,
     reason,
     ...(seconds !== undefined && Number.isFinite(seconds) && seconds >= 0 ? { retryAfterMs: seconds * 1_000 } : {}),
   })
 }
 
-function statusOf(body: string): StatusBody {
-  try {
-    const parsed: unknown = JSON.parse(body)
-    return typeof parsed === 'object' && parsed !== null ? parsed : {}
-  } catch {
-    return {}
-  }
+const CODES: Readonly<Record<number, KubeErrorCode>> = {
+  401: 'unauthorized',
+  403: 'forbidden',
+  404: 'not-found',
+  409: 'conflict',
+  410: 'gone',
+  422: 'invalid',
+  429: 'too-many-requests',
+  502: 'unavailable',
+  503: 'unavailable',
+  504: 'timeout',
 }
 
-function codeOf(status: number, reason: string): KubeErrorCode {
-  if (reason === 'AlreadyExists') return 'already-exists'
-  switch (status) {
-    case 400:
-    case 405:
-    case 406:
-    case 415:
-      return 'bad-request'
-    case 401:
-      return 'unauthorized'
-    case 403:
-      return 'forbidden'
-    case 404:
-      return 'not-found'
-    case 409:
-      return 'conflict'
-    case 410:
-      return 'gone'
-    case 422:
-      return 'invalid'
-    case 429:
-      return 'too-many-requests'
-    case 502:
-    case 503:
-      return 'unavailable'
-    case 504:
-      return 'timeout'
-    default:
-      return status >= 500 ? 'server-error' : 'bad-request'
-  }
-}
+const codeOf = (status: number, reason: string): KubeErrorCode =>
+  reason === 'AlreadyExists' ? 'already-exists' : (CODES[status] ?? (status >= 500 ? 'server-error' : 'bad-request'))

@@ -5,6 +5,15 @@ interface Loose {
   readonly [key: string]: Loose | undefined
 }
 
+/** Undefined if there is no text, or it is not JSON. */
+export function parseJson(text: string | undefined): unknown {
+  try {
+    return JSON.parse(text ?? '')
+  } catch {
+    return undefined
+  }
+}
+
 export const at = (object: unknown, ...path: readonly string[]): unknown => {
   let here: unknown = object
   for (const key of path) {

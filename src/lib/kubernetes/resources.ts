@@ -9,6 +9,7 @@ export const paths = {
   node: (name: string) => `/api/v1/nodes/${name}`,
   pods: '/api/v1/pods',
   pod: (namespace: string, name: string) => `/api/v1/namespaces/${namespace}/pods/${name}`,
+  configMaps: (namespace: string) => `/api/v1/namespaces/${namespace}/configmaps`,
   persistentVolumes: '/api/v1/persistentvolumes',
   leases: '/apis/coordination.k8s.io/v1/leases',
   leasesIn: (namespace: string) => `/apis/coordination.k8s.io/v1/namespaces/${namespace}/leases`,

@@ -1,7 +1,7 @@
 /** A collection that is kept current by list and watch. It reports every ending, and retries until it is stopped. */
 import { sleep } from '../time/clock.ts'
 import { type KubeClient, selectorQuery } from './client.ts'
-import { isKubeError, KubeError } from './errors.ts'
+import { isKubeError, KubeError, type KubeErrorCode, type KubeErrorDetail } from './errors.ts'
 
 /** Why a list or watch ended and was begun again. */
 export type WatchEnding =
@@ -21,8 +21,6 @@ export interface CollectionOptions<T> {
   readonly fieldSelector?: string
   readonly project: (object: unknown) => T | undefined
   readonly keyOf: (item: T) => string
-  /** The server is asked to end the watch after this; bookmarks come about once a minute. */
-  readonly watchMs?: number
   readonly silenceMs?: number
   readonly onChange?: (change: { readonly type: 'listed' | 'added' | 'modified' | 'deleted'; readonly item?: T }) => void
   readonly onEnding?: (ending: WatchEnding, error: KubeError | undefined) => void
@@ -44,6 +42,8 @@ interface WatchLine {
   readonly object?: { readonly metadata?: { readonly resourceVersion?: string }; readonly code?: number; readonly message?: string }
 }
 
+/** The server is asked to end the watch after this; bookmarks come about once a minute. */
+const WATCH_SECONDS = 300
 const FIRST_WAIT_MS = 250
 const MAX_WAIT_MS = 10_000
 
@@ -117,7 +117,7 @@ class Informer<T> implements Collection<T> {
         const typed =
           error instanceof KubeError
             ? error
-            : new KubeError('bad-answer', String(error), { ...watchOf(path), status: 0, reason: 'Unexpected', cause: error })
+            : new KubeError('bad-answer', String(error), { method: 'WATCH', path, status: 0, reason: 'Unexpected', cause: error })
         const ending = endingOf(typed)
         onEnding?.(ending, typed)
         if (ending === 'absent') this.#onListed([])
@@ -171,36 +171,25 @@ async function watchOnce<T>(
 ): Promise<string> {
   const { client, path } = options
   let resourceVersion = from
-  const watchMs = options.watchMs ?? 300_000
   const silenceMs = options.silenceMs ?? 90_000
   const query = selectorQuery(options)
   query.set('watch', 'true')
   query.set('allowWatchBookmarks', 'true')
   query.set('resourceVersion', from)
-  query.set('timeoutSeconds', String(Math.ceil(watchMs / 1_000)))
+  query.set('timeoutSeconds', String(WATCH_SECONDS))
   const silence = new AbortController()
   const isOver = AbortSignal.any([isUnwanted, silence.signal])
-  let timer = setTimeout(() => {
-    silence.abort()
-  }, silenceMs)
+  const timer = setTimeout(() => silence.abort(), silenceMs)
   try {
     for await (const text of client.lines(`${path}?${query.toString()}`, isOver)) {
-      clearTimeout(timer)
-      timer = setTimeout(() => {
-        silence.abort()
-      }, silenceMs)
+      timer.refresh()
       const line = parseLine(path, text)
-      if (line.type === 'ERROR') throw watchError(path, line)
+      if (line.type === 'ERROR') throw errorOfEvent(path, line)
       resourceVersion = line.object?.metadata?.resourceVersion ?? resourceVersion
       if (line.type !== 'BOOKMARK') take(line)
     }
   } catch (error) {
-    if (silence.signal.aborted)
-      throw new KubeError('timeout', `watch of ${path}: silent for ${silenceMs} ms`, {
-        ...watchOf(path),
-        status: 0,
-        reason: 'Silent',
-      })
+    if (silence.signal.aborted) throw watchError('timeout', path, `silent for ${silenceMs} ms`, { status: 0, reason: 'Silent' })
     // A broken watch resumes from its last event, which needs no new list.
     if (isKubeError(error, 'unavailable') && resourceVersion !== from) return resourceVersion
     throw error
@@ -216,54 +205,33 @@ function isEarlier(version: string, than: string): boolean {
   return BigInt(version) < BigInt(than)
 }
 
-const watchOf = (path: string) => ({ method: 'WATCH', path })
+const watchError = (code: KubeErrorCode, path: string, text: string, detail: Omit<KubeErrorDetail, 'method' | 'path'>): KubeError =>
+  new KubeError(code, `watch of ${path}: ${text}`, { method: 'WATCH', path, ...detail })
 
-function endingOf(error: KubeError): WatchEnding {
-  switch (error.code) {
-    case 'gone':
-      return 'expired'
-    case 'forbidden':
-    case 'unauthorized':
-      return 'refused'
-    case 'not-found':
-      return 'absent'
-    case 'too-many-requests':
-      return 'throttled'
-    case 'timeout':
-      return error.reason === 'Silent' ? 'silent' : 'broken'
-    case 'bad-answer':
-      return 'garbled'
-    case 'conflict':
-    case 'already-exists':
-    case 'invalid':
-    case 'unavailable':
-    case 'bad-request':
-    case 'server-error':
-    case 'aborted':
-      return 'broken'
-    default:
-      return error.code satisfies never
-  }
+const ENDINGS: Partial<Record<KubeErrorCode, WatchEnding>> = {
+  gone: 'expired',
+  forbidden: 'refused',
+  unauthorized: 'refused',
+  'not-found': 'absent',
+  'too-many-requests': 'throttled',
+  'bad-answer': 'garbled',
 }
+
+const endingOf = ({ code, reason }: KubeError): WatchEnding =>
+  code === 'timeout' && reason === 'Silent' ? 'silent' : (ENDINGS[code] ?? 'broken')
 
 function parseLine(path: string, text: string): WatchLine {
   try {
     return JSON.parse(text) as WatchLine
   } catch (error) {
-    throw new KubeError('bad-answer', `watch of ${path}: not an event: ${text.slice(0, 80)}`, {
-      ...watchOf(path),
-      status: 200,
-      reason: 'NotJson',
-      cause: error,
-    })
+    throw watchError('bad-answer', path, `not an event: ${text.slice(0, 80)}`, { status: 200, reason: 'NotJson', cause: error })
   }
 }
 
-function watchError(path: string, line: WatchLine): KubeError {
+function errorOfEvent(path: string, line: WatchLine): KubeError {
   const code = line.object?.code ?? 0
   const message = line.object?.message ?? 'an ERROR event without a message'
-  return new KubeError(code === 410 ? 'gone' : code === 429 ? 'too-many-requests' : 'server-error', `watch of ${path}: ${message}`, {
-    ...watchOf(path),
+  return watchError(code === 410 ? 'gone' : code === 429 ? 'too-many-requests' : 'server-error', path, message, {
     status: code,
     reason: 'ErrorEvent',
   })

@@ -4,6 +4,7 @@ import type { State } from '../../consensus/protocol/state.ts'
 import { isWitnessInReach } from '../../consensus/protocol/witness-view.ts'
 import type { Env } from '../../domain/env.ts'
 import { OPERATOR_NEEDED } from '../../domain/failover/executor/step-events.ts'
+import { nodeSubject } from '../../lib/kubernetes/events.ts'
 import { problemKey } from '../../lib/problem.ts'
 import { type Finding, findingsOf } from '../check.ts'
 import type { AgentFacts } from './agent-facts.ts'
@@ -66,7 +67,7 @@ export class ConditionTracker {
     history.hasEvent = true
     for (const name of subject)
       events.write({
-        subject: { apiVersion: 'v1', kind: 'Node', name, uid: name },
+        subject: nodeSubject(name),
         type: 'Warning',
         reason: OPERATOR_NEEDED,
         action: 'Wait',

@@ -11,6 +11,7 @@ import type { KubeClient } from '../../../lib/kubernetes/client.ts'
 import { isKubeError } from '../../../lib/kubernetes/errors.ts'
 import { AGENT_ANNOTATION, listNodes } from '../../../lib/kubernetes/node.ts'
 import { textAt } from '../../../lib/kubernetes/reading.ts'
+import { paths } from '../../../lib/kubernetes/resources.ts'
 import { formatAdvice, messageOf } from '../../../lib/problem.ts'
 import { nowMs, sleep } from '../../../lib/time/clock.ts'
 import { runChecks } from '../../../report/check.ts'
@@ -113,7 +114,7 @@ async function createCluster(options: InitOptions, before: Membership | undefine
   const made = await giveToWitness(options, wanted)
   if (before) await removeGenesis(options, before)
   try {
-    await client.create(genesisPath(namespace).replace(`/${GENESIS_NAME}`, ''), {
+    await client.create(paths.configMaps(namespace), {
       apiVersion: 'v1',
       kind: 'ConfigMap',
       metadata: { name: GENESIS_NAME, namespace },

@@ -3,8 +3,9 @@ import { randomUUID } from 'node:crypto'
 import type { NodeId } from '../../../consensus/protocol/ids.ts'
 import type { Env } from '../../../domain/env.ts'
 import type { KubeClient } from '../../../lib/kubernetes/client.ts'
-import { isKubeError } from '../../../lib/kubernetes/errors.ts'
+import { ignoring, isKubeError } from '../../../lib/kubernetes/errors.ts'
 import { AGENT_ANNOTATION, listNodes } from '../../../lib/kubernetes/node.ts'
+import { named, paths } from '../../../lib/kubernetes/resources.ts'
 import { realClock, sleep } from '../../../lib/time/clock.ts'
 import type { Network } from '../peers/network.ts'
 import {
@@ -56,26 +57,20 @@ async function writeCall(client: KubeClient, namespace: string, call: RollCall):
     metadata: { name: ROLL_CALL_NAME, namespace },
     data: { call: JSON.stringify(call) },
   }
-  const create = async (): Promise<string> => uidOf(await client.create(rollCallPath(namespace).replace(`/${ROLL_CALL_NAME}`, ''), body))
+  const create = async (): Promise<string> => named(await client.create(paths.configMaps(namespace), body)).uid
   try {
     return await create()
   } catch (error) {
-    if (!isKubeError(error, 'already-exists') && !isKubeError(error, 'conflict')) throw error
+    if (!isKubeError(error, 'already-exists', 'conflict')) throw error
     // Left over from an init that was stopped.
-    await removeCall(client, namespace, uidOf(await client.get(rollCallPath(namespace))))
+    await removeCall(client, namespace, named(await client.get(rollCallPath(namespace))).uid)
     return create()
   }
 }
 
 async function removeCall(client: KubeClient, namespace: string, uid: string): Promise<void> {
-  try {
-    await client.delete(rollCallPath(namespace), { uid })
-  } catch (error) {
-    if (!isKubeError(error, 'not-found') && !isKubeError(error, 'conflict')) throw error
-  }
+  await client.delete(rollCallPath(namespace), { uid }).catch(ignoring('not-found', 'conflict'))
 }
-
-const uidOf = (object: unknown): string => (object as { readonly metadata: { readonly uid: string } }).metadata.uid
 
 /** A killed `init` leaves its roll call behind, so the answers end after this time. */
 const ANSWER_FOR_MS = 60_000

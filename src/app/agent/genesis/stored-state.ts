@@ -4,7 +4,7 @@ import { firstNames } from '../../../consensus/protocol/reasons.ts'
 import type { HttpWitness } from '../../../consensus/witness/http-client.ts'
 import { readFences } from '../../../domain/failover/fence/fence-object.ts'
 import type { CallOptions, KubeClient } from '../../../lib/kubernetes/client.ts'
-import { isKubeError } from '../../../lib/kubernetes/errors.ts'
+import { ignoring } from '../../../lib/kubernetes/errors.ts'
 import { listNodes, nodeView } from '../../../lib/kubernetes/node.ts'
 import { numberAt, textAt } from '../../../lib/kubernetes/reading.ts'
 import { paths } from '../../../lib/kubernetes/resources.ts'
@@ -24,10 +24,7 @@ export interface Mismatch extends Advice {
 
 /** The manifests of earlier versions do not let `init` list custom resources. */
 const unlessForbidden = async <Item>(reading: Promise<readonly Item[]>): Promise<readonly Item[]> =>
-  reading.catch((error: unknown) => {
-    if (isKubeError(error, 'forbidden') || isKubeError(error, 'not-found')) return []
-    throw error
-  })
+  (await reading.catch(ignoring('forbidden', 'not-found'))) ?? []
 
 function storedRequest(object: unknown): StoredItem | undefined {
   const clusterId = textAt(object, 'spec', 'clusterId')

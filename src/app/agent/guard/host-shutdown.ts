@@ -2,8 +2,9 @@
  * Whether this host is shutting down (docs/protocol/containment.md, "When the host shuts down"). Only positive signs count: a failed liveness
  * probe also sends SIGTERM, and must cost no VM. Adapter.
  */
-import { existsSync, readFileSync, rmSync } from 'node:fs'
+import { existsSync, rmSync } from 'node:fs'
 import type { Env } from '../../../domain/env.ts'
+import { readOptional } from '../../../lib/disk/files.ts'
 import { listAt, textAt } from '../../../lib/kubernetes/reading.ts'
 import { paths } from '../../../lib/kubernetes/resources.ts'
 
@@ -72,11 +73,7 @@ export class HostShutdown {
   }
 
   #hasMarker(): boolean {
-    try {
-      return existsSync(this.#marker) && readFileSync(this.#marker, 'utf8').trim() === this.#env.state().self.bootId
-    } catch {
-      return false
-    }
+    return existsSync(this.#marker) && readOptional(this.#marker) === this.#env.state().self.bootId
   }
 
   async #readNode(signal: AbortSignal): Promise<unknown> {

@@ -2,7 +2,7 @@
 import { join } from 'node:path'
 import { LastReset, reboot, type Reset } from '../../../domain/containment/reboot.ts'
 import type { Env } from '../../../domain/env.ts'
-import { isKubeError } from '../../../lib/kubernetes/errors.ts'
+import { isKubeError, isTransient } from '../../../lib/kubernetes/errors.ts'
 import { eventObject, nodeSubject } from '../../../lib/kubernetes/events.ts'
 import { paths } from '../../../lib/kubernetes/resources.ts'
 
@@ -66,8 +66,7 @@ export async function reportReset({ reason, at, bootId }: Reset, env: Env): Prom
       return
     } catch (error) {
       if (isKubeError(error, 'already-exists')) return
-      if (!isKubeError(error, 'unavailable', 'timeout', 'too-many-requests', 'server-error'))
-        return log.warn({ error }, 'cannot create the Event for this node’s reset')
+      if (!isTransient(error)) return log.warn({ error }, 'cannot create the Event for this node’s reset')
     }
     await sleep(REPORT_RETRY_MS, signal)
   }

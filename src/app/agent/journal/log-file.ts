@@ -3,6 +3,7 @@ import { promises as disk } from 'node:fs'
 import type { Cause, Membership } from '../../../consensus/protocol/membership.ts'
 import type { OperatorAction } from '../../../domain/failover/fence/fence.ts'
 import { MAX_ACTIONS } from '../../../domain/failover/outcome/fence-report.ts'
+import { at, parseJson } from '../../../lib/kubernetes/reading.ts'
 
 /** A power loss loses this much of the log. */
 const WRITE_AFTER_MS = 1_000
@@ -64,14 +65,10 @@ export class LogFile {
 
 /** Skips lines that a power loss truncated. */
 const linesOf = (text: string): readonly LogLine[] =>
-  text.split('\n').flatMap((line) => {
-    try {
-      const read = JSON.parse(line) as Partial<LogLine>
-      return typeof read.time === 'string' && typeof read.msg === 'string' ? [{ ...read, time: read.time, msg: read.msg }] : []
-    } catch {
-      return []
-    }
-  })
+  text
+    .split('\n')
+    .map(parseJson)
+    .filter((line): line is LogLine => typeof at(line, 'time') === 'string' && typeof at(line, 'msg') === 'string')
 
 interface Begun {
   readonly by: string
@@ -120,7 +117,7 @@ export class OperatorWork {
     ]
   }
 
-  #addAction(epoch: number, cause: Cause, at: string): void {
+  #addAction(epoch: number, cause: Cause, time: string): void {
     if (epoch === this.#epoch) return
     // The log has outlived an earlier installation.
     if (epoch < this.#epoch) this.#actions = []
@@ -129,6 +126,6 @@ export class OperatorWork {
     this.#epoch = epoch
     if (cause.kind !== 'pause-fencing' && cause.kind !== 'resume-fencing') return
     const kind = cause.kind === 'pause-fencing' ? 'suspend' : 'resume'
-    this.#actions = [...this.#actions, { kind, epoch, by: cause.by, at } as const].slice(-MAX_ACTIONS)
+    this.#actions = [...this.#actions, { kind, epoch, by: cause.by, at: time } as const].slice(-MAX_ACTIONS)
   }
 }

@@ -7,6 +7,7 @@ import { fencedNodes, type Membership } from '../../../consensus/protocol/member
 import { type Input, type NoteCode, start, type State } from '../../../consensus/protocol/state.ts'
 import { step } from '../../../consensus/protocol/step.ts'
 import { defaultTimings } from '../../../consensus/protocol/timings.ts'
+import { parseJson } from '../../../lib/kubernetes/reading.ts'
 
 export interface RecordedVerdict {
   readonly epoch: number
@@ -104,12 +105,8 @@ function withNewFields(recorded: State): State {
 }
 
 function titleOf(line: string): RecordingTitle {
-  try {
-    const title = JSON.parse(line) as Partial<RecordingTitle>
-    if (title.recording === 1 && Number.isInteger(title.inputs)) return title as RecordingTitle
-  } catch {
-    // Reported below.
-  }
+  const title = parseJson(line) as Partial<RecordingTitle> | undefined
+  if (title?.recording === 1 && Number.isInteger(title.inputs)) return title as RecordingTitle
   throw new Error('this file is not a recording: its first line must come from roomfence record')
 }
 

@@ -1,9 +1,11 @@
 /** The control socket, which works without an API server. It serves HTTP on a Unix socket that only root may open. Adapter. */
 import { chmodSync, rmSync } from 'node:fs'
-import { createServer, type IncomingMessage } from 'node:http'
+import { createServer } from 'node:http'
 import { join } from 'node:path'
 import * as z from 'zod/mini'
 import type { Env } from '../../../domain/env.ts'
+import { readLimitedStream } from '../../../lib/disk/files.ts'
+import { parseJson } from '../../../lib/kubernetes/reading.ts'
 import type { Log } from '../../../lib/observe/log.ts'
 import { messageOf } from '../../../lib/problem.ts'
 import { requestTypeOf, requestTypes } from './list.ts'
@@ -48,9 +50,9 @@ export async function startControl({ path, reads, reply, log }: ControlOptions):
         isAccepted: false,
         reason: `GET ${Object.keys(reads).join(', ')}; POST ${requestTypes.map(({ kind }) => pathOf(kind)).join(', ')}`,
       })
-    readBody(request).then(
-      (text) => {
-        const body = type.schema.safeParse(parsed(text))
+    readLimitedStream(request, MAX_BODY_LENGTH, () => new Error(`longer than ${MAX_BODY_LENGTH} bytes`)).then(
+      (bytes) => {
+        const body = type.schema.safeParse(parseJson(bytes.toString()))
         if (!body.success) return answer(400, { isAccepted: false, reason: z.prettifyError(body.error) })
         const replied = reply({ ...body.data, kind: type.kind } as OperatorRequest)
         return answer(replied.isAccepted ? 200 : 409, replied)
@@ -75,25 +77,6 @@ export async function startControl({ path, reads, reply, log }: ControlOptions):
         server.closeAllConnections()
       }),
   }
-}
-
-function parsed(text: string): unknown {
-  try {
-    return JSON.parse(text)
-  } catch {
-    return undefined
-  }
-}
-
-async function readBody(request: IncomingMessage): Promise<string> {
-  const chunks: Buffer[] = []
-  let length = 0
-  for await (const chunk of request as AsyncIterable<Buffer>) {
-    length += chunk.length
-    if (length > MAX_BODY_LENGTH) throw new Error(`longer than ${MAX_BODY_LENGTH} bytes`)
-    chunks.push(chunk)
-  }
-  return Buffer.concat(chunks).toString('utf8')
 }
 
 /** A waiting command repeats its request every two seconds. The request therefore ends soon after the command does. */

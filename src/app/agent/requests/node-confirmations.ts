@@ -11,7 +11,7 @@ import { nodeProof } from '../../../consensus/protocol/proof.ts'
 import type { State } from '../../../consensus/protocol/state.ts'
 import type { Env } from '../../../domain/env.ts'
 import { CONFIRM_DEAD_ANNOTATION, fenceId } from '../../../domain/failover/fence/names.ts'
-import { isKubeError } from '../../../lib/kubernetes/errors.ts'
+import { ignoring } from '../../../lib/kubernetes/errors.ts'
 import { textAt } from '../../../lib/kubernetes/reading.ts'
 import { paths } from '../../../lib/kubernetes/resources.ts'
 import { type Collection, startCollection } from '../../../lib/kubernetes/watch.ts'
@@ -52,11 +52,8 @@ async function judge({ node, value, writtenAt }: Annotated, membership: Membersh
   const subject = member?.standing === 'fenced' ? fenceId(member.lastFence) : `epoch-${epoch}`
   if (!wordsOf(value).includes(subject)) return { isAccepted: false, reason: `it does not name "${subject}"` }
   if (!authorName.safeParse(authorOf(value)).success) return { isAccepted: false, reason: NAME_RULE }
-  const missing = await missingPolicies(client, { signal }).catch((error: unknown) => {
-    // The manifests of the first release have neither the policies nor the right to list them.
-    if (isKubeError(error, 'forbidden') || isKubeError(error, 'not-found')) return POLICIES
-    throw error
-  })
+  // The manifests of the first release have neither the policies nor the right to list them.
+  const missing = (await missingPolicies(client, { signal }).catch(ignoring('forbidden', 'not-found'))) ?? POLICIES
   const asked = { kind: 'confirm-dead', rooms: [], nodes: [node], by: authorOf(value) } as const
   const now = { nowMs: nowMs(), isoTime: isoTime(), missingPolicies: missing }
   return replyToRequest(state(), { asked, epoch, clusterId, createdAt: writtenAt }, now, () => undefined)

@@ -4,7 +4,7 @@ import { refusalReason } from '../../../domain/failover/executor/rbac.ts'
 import type { CallOptions, KubeClient } from '../../../lib/kubernetes/client.ts'
 import { isKubeError } from '../../../lib/kubernetes/errors.ts'
 import { at, listAt, textAt, texts } from '../../../lib/kubernetes/reading.ts'
-import { paths } from '../../../lib/kubernetes/resources.ts'
+import { nameOf, paths } from '../../../lib/kubernetes/resources.ts'
 import { Poll } from '../../../lib/time/poll.ts'
 
 /** Each has a binding of the same name. */
@@ -19,7 +19,6 @@ export const POLICIES = [
   'roomfence-agent-fences',
 ] as const
 
-const nameOf = (object: unknown): string => textAt(object, 'metadata', 'name')
 const LABEL_SELECTOR = 'app.kubernetes.io/name=roomfence'
 
 /** @returns the names of the policies that are missing or not enforced */

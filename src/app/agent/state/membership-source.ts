@@ -9,9 +9,11 @@ import type { Durable } from '../../../consensus/protocol/state.ts'
 import { parseMembership, timesSchema } from '../../../consensus/wire/membership-schema.ts'
 import type { Env } from '../../../domain/env.ts'
 import type { KubeClient } from '../../../lib/kubernetes/client.ts'
-import { isKubeError } from '../../../lib/kubernetes/errors.ts'
+import { ignoring } from '../../../lib/kubernetes/errors.ts'
 import { AGENT_ANNOTATION, type NodeView, readNode } from '../../../lib/kubernetes/node.ts'
+import { at, parseJson, textAt } from '../../../lib/kubernetes/reading.ts'
 import { paths } from '../../../lib/kubernetes/resources.ts'
+import { inColumns } from '../../../report/conditions/columns.ts'
 
 // The roll call of `roomfence init`, which checks that all agents hear each other (docs/protocol/membership.md, "Genesis").
 
@@ -51,24 +53,16 @@ const answer = z.object({ rollCall: z.object({ id: z.string(), unheard: z.array(
 
 /** Undefined if no roll call is active. Rejects with `KubeError` or a schema error. */
 export async function readRollCall(client: KubeClient, namespace: string): Promise<RollCall | undefined> {
-  try {
-    const { data } = (await client.get(rollCallPath(namespace))) as { readonly data?: { readonly call?: string } }
-    const { id, agents } = z.parse(rollCall, JSON.parse(data?.call ?? 'null'))
-    return { id, agents: agents.map(({ node, addresses }) => ({ node: nodeId(node), addresses })) }
-  } catch (error) {
-    if (isKubeError(error, 'not-found')) return undefined
-    throw error
-  }
+  const object = await client.get(rollCallPath(namespace)).catch(ignoring('not-found'))
+  if (object === undefined) return undefined
+  const { id, agents } = z.parse(rollCall, JSON.parse(textAt(object, 'data', 'call') || 'null'))
+  return { id, agents: agents.map(({ node, addresses }) => ({ node: nodeId(node), addresses })) }
 }
 
 /** @param identity the annotation that the agent writes of itself */
 export function hearingOf(node: string, identity: string | undefined, id: string): Hearing {
-  try {
-    const reply = z.parse(answer, JSON.parse(identity ?? 'null')).rollCall
-    return reply.id === id ? { node, unheard: reply.unheard, failing: reply.failing } : { node, unheard: undefined }
-  } catch {
-    return { node, unheard: undefined }
-  }
+  const reply = answer.safeParse(parseJson(identity)).data?.rollCall
+  return reply?.id === id ? { node, unheard: reply.unheard, failing: reply.failing } : { node, unheard: undefined }
 }
 
 export const doAllHear = (hearings: readonly Hearing[]): boolean => hearings.every(({ unheard }) => unheard?.length === 0)
@@ -80,9 +74,7 @@ export function unheardTable(hearings: readonly Hearing[]): string {
   const lines = hearings
     .filter(({ unheard }) => unheard?.length !== 0)
     .map(({ node, unheard }) => [node, unheard ? namesOf(unheard, hearings.length - 1) : '(its agent does not reply: look at its log)'])
-  const rows = [['agent on', 'does not hear'], ...lines]
-  const width = Math.max(...rows.map(([first = '']) => first.length))
-  return rows.map(([first = '', second = '']) => `  ${first.padEnd(width)}  ${second}`).join('\n')
+  return inColumns([['agent on', 'does not hear'], ...lines].map((row) => ['', ...row])).join('\n')
 }
 
 function namesOf(names: readonly string[], others: number): string {
@@ -151,16 +143,12 @@ export const agentsOn = (nodes: readonly NodeView[]): readonly NodeAgent[] =>
 
 /** Genesis as `roomfence init` wrote it, or undefined before that. */
 export async function readGenesis(client: KubeClient, namespace: string): Promise<Membership | undefined> {
-  try {
-    const object = (await client.get(genesisPath(namespace))) as { readonly data?: { readonly membership?: unknown } }
-    const text = object.data?.membership
-    if (typeof text !== 'string')
-      throw new Error(`ConfigMap ${namespace}/${GENESIS_NAME} has no field data.membership: it was not made by roomfence init`)
-    return parseMembership(JSON.parse(text))
-  } catch (error) {
-    if (isKubeError(error, 'not-found')) return undefined
-    throw error
-  }
+  const object = await client.get(genesisPath(namespace)).catch(ignoring('not-found'))
+  if (object === undefined) return undefined
+  const text = at(object, 'data', 'membership')
+  if (typeof text !== 'string')
+    throw new Error(`ConfigMap ${namespace}/${GENESIS_NAME} has no field data.membership: it was not made by roomfence init`)
+  return parseMembership(JSON.parse(text))
 }
 
 const setupSchema = z.object({ formats: z.object({ least: z.int(), most: z.int() }), times: timesSchema })

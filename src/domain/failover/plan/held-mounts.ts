@@ -5,7 +5,7 @@
 import type { NodeId } from '../../../consensus/protocol/ids.ts'
 import { AGENT_ANNOTATION, type NodeView } from '../../../lib/kubernetes/node.ts'
 import type { PodView } from '../../../lib/kubernetes/pod.ts'
-import { textAt } from '../../../lib/kubernetes/reading.ts'
+import { parseJson, textAt } from '../../../lib/kubernetes/reading.ts'
 import { isOff } from '../fence/proofs.ts'
 import type { PlanInput } from './plan-input.ts'
 import type { PodVerdict } from './pod-verdict.ts'
@@ -17,11 +17,7 @@ export const isReporting = (node: NodeView | undefined): boolean => node?.isRead
 
 /** Empty if the agent does not state it. */
 function lastPermittedBoot({ annotations }: NodeView): string {
-  try {
-    return textAt(JSON.parse(annotations[AGENT_ANNOTATION] ?? '{}'), 'permittedIn')
-  } catch {
-    return ''
-  }
+  return textAt(parseJson(annotations[AGENT_ANNOTATION]), 'permittedIn')
 }
 
 /** The kubelet has reported a boot without a permit, and that boot may still last. It reports before it mounts an attached volume. */

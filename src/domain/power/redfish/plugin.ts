@@ -1,6 +1,7 @@
 /** Redfish BMCs as power switches. A BMC identifies its machine, so every answer is compared with the node's identity. Adapter shell. */
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
+import { isDeepStrictEqual } from 'node:util'
 import { nodeId } from '../../../consensus/protocol/ids.ts'
 import { type DurableStore, openDurableStore } from '../../../lib/disk/durable-store.ts'
 import { readSmallFile } from '../../../lib/disk/files.ts'
@@ -142,8 +143,6 @@ export interface Binding extends Machine {
   readonly path: string
 }
 
-const mayBeEmpty = (value: unknown): string => (typeof value === 'string' ? value : '')
-
 /** @throws Error naming the field. */
 function parseBindings(value: unknown): readonly Binding[] {
   if (!Array.isArray(value)) throw new Error('the bindings are no list')
@@ -153,14 +152,11 @@ function parseBindings(value: unknown): readonly Binding[] {
       node: textField(fields, 'node'),
       url: textField(fields, 'url'),
       path: textField(fields, 'path'),
-      uuid: mayBeEmpty(fields['uuid']),
-      serial: mayBeEmpty(fields['serial']),
+      uuid: textAt(fields, 'uuid'),
+      serial: textAt(fields, 'serial'),
     }
   })
 }
-
-const isSame = (one: Binding | undefined, other: Binding): boolean =>
-  one !== undefined && one.url === other.url && one.path === other.path && one.uuid === other.uuid && one.serial === other.serial
 
 export async function openBindings(stateDirectory: string, log: Log): Promise<Bindings> {
   const store = await openDurableStore<readonly Binding[]>({
@@ -189,7 +185,7 @@ class Bindings {
   }
 
   async keep(binding: Binding): Promise<void> {
-    if (isSame(this.#byNode.get(binding.node), binding)) return
+    if (isDeepStrictEqual(this.#byNode.get(binding.node), binding)) return
     this.#byNode.set(binding.node, binding)
     await this.#store.save([...this.#byNode.values()])
   }

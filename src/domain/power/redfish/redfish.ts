@@ -1,4 +1,6 @@
 /** The Redfish operations on one BMC: reading its systems and tasks, `ForceOff` and `On`. Adapter. */
+import { at, listAt, mapAt, parseJson, textAt } from '../../../lib/kubernetes/reading.ts'
+import { type SwitchOutcome } from '../../plugin.ts'
 import { type BmcResponse, BmcTransport, type RedfishOptions, type Send } from './transport.ts'
 
 export interface System extends Machine {
@@ -13,15 +15,12 @@ export interface System extends Machine {
   readonly resetTypes: readonly string[] | undefined
 }
 
-/** `open` means that the BMC may still execute the order. */
-export type ResetOutcome = { readonly kind: 'accepted' | 'open' } | { readonly kind: 'refused'; readonly reason: string }
-
 export interface Bmc {
   /** Leaves out a system that cannot be read, and passes its error to `onUnreadable`. It rejects if no system can be read. */
   readonly systems: (onUnreadable?: (error: unknown) => void) => Promise<readonly System[]>
   readonly system: (path: string) => Promise<System>
   /** @param mayRepeat checked before an order is repeated because the BMC was not ready for it */
-  readonly reset: (system: System, type: 'ForceOff' | 'On', mayRepeat?: () => boolean) => Promise<ResetOutcome>
+  readonly reset: (system: System, type: 'ForceOff' | 'On', mayRepeat?: () => boolean) => Promise<SwitchOutcome>
   /** Whether a reset task is still running. */
   readonly isBusy: () => Promise<boolean>
   readonly close: () => void
@@ -51,39 +50,32 @@ const OVER: ReadonlySet<string> = new Set(['Completed', 'Killed', 'Exception', '
 /** The BMC requires If-Match and has done nothing. */
 const WITH_ETAG: ReadonlySet<number> = new Set([412, 428])
 
-const objectOf = (value: unknown): Json => (typeof value === 'object' && value !== null ? (value as Json) : {})
-const textOf = (value: unknown): string => (typeof value === 'string' ? value : '')
-const linkOf = (value: unknown): string => textOf(objectOf(value)['@odata.id'])
-const linksOf = (value: unknown): readonly string[] => (Array.isArray(value) ? value.map(linkOf).filter((link) => link !== '') : [])
+const linkOf = (value: unknown): string => textAt(value, '@odata.id')
 
 function parseSystem(path: string, body: Json): System {
-  const reset = objectOf(objectOf(body['Actions'])['#ComputerSystem.Reset'])
-  const types = reset['ResetType@Redfish.AllowableValues']
+  const reset = at(body, 'Actions', '#ComputerSystem.Reset')
+  const types = at(reset, 'ResetType@Redfish.AllowableValues')
   return {
     path,
-    uuid: textOf(body['UUID']),
-    serial: textOf(body['SerialNumber']),
-    power: textOf(body['PowerState']),
-    resetPath: textOf(reset['target']) || undefined,
-    etag: textOf(body['@odata.etag']),
-    resetTypes: Array.isArray(types) ? types.map(textOf) : undefined,
+    uuid: textAt(body, 'UUID'),
+    serial: textAt(body, 'SerialNumber'),
+    power: textAt(body, 'PowerState'),
+    resetPath: textAt(reset, 'target') || undefined,
+    etag: textAt(body, '@odata.etag'),
+    resetTypes: Array.isArray(types) ? types.map((type) => textAt(type)) : undefined,
   }
 }
 
 /** A task without a target counts as a reset. A firmware update that waits for the next boot does not. */
 function isOpenReset(task: Json): boolean {
-  const target = textOf(objectOf(task['Payload'])['TargetUri'])
-  return !OVER.has(textOf(task['TaskState'])) && (target === '' || target.includes('Reset'))
+  const target = textAt(task, 'Payload', 'TargetUri')
+  return !OVER.has(textAt(task, 'TaskState')) && (target === '' || target.includes('Reset'))
 }
 
 /** Some BMCs return the task itself with status 200 while it is still running. */
 function isTaskUnderWay(text: string): boolean {
-  try {
-    const state = textOf(objectOf(JSON.parse(text))['TaskState'])
-    return state !== '' && !OVER.has(state)
-  } catch {
-    return false
-  }
+  const state = textAt(parseJson(text), 'TaskState')
+  return state !== '' && !OVER.has(state)
 }
 
 const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms).unref())
@@ -106,18 +98,15 @@ const unlessAbsent = async <T>(reading: Promise<T>): Promise<T | undefined> =>
 async function readOnce(send: Send, path: string): Promise<Json> {
   const { status, text, header } = await send('GET', path)
   if (status !== 200) throw new BmcError(`it answers ${status} to GET ${path}`, status)
-  try {
-    const body = objectOf(JSON.parse(text))
-    return { ...body, '@odata.etag': header('etag') ?? body['@odata.etag'] }
-  } catch {
-    throw new BmcError(`its response to GET ${path} is not JSON`)
-  }
+  const body = parseJson(text)
+  if (body === undefined) throw new BmcError(`its response to GET ${path} is not JSON`)
+  return { ...mapAt(body), '@odata.etag': header('etag') ?? at(body, '@odata.etag') }
 }
 
 /** A busy BMC fails single requests. A timeout is not repeated, because the caller polls anyway. */
 const read = async (send: Send, path: string): Promise<Json> =>
   readOnce(send, path).catch((error: unknown) => {
-    const isTransient = error instanceof BmcError ? error.status === 0 || error.status >= 500 : objectOf(error)['code'] === 'ECONNRESET'
+    const isTransient = error instanceof BmcError ? error.status === 0 || error.status >= 500 : at(error, 'code') === 'ECONNRESET'
     if (!isTransient) throw error
     return readOnce(send, path)
   })
@@ -128,8 +117,12 @@ async function membersOf(send: Send, path: string): Promise<readonly string[]> {
   for (let pages = 0; next !== ''; pages++) {
     if (pages === MAX_PAGES) throw new BmcError(`${path} has more than ${MAX_PAGES} pages`)
     const page = await read(send, next)
-    members.push(...linksOf(page['Members']))
-    next = textOf(page['Members@odata.nextLink'])
+    members.push(
+      ...listAt(page, 'Members')
+        .map(linkOf)
+        .filter((link) => link !== ''),
+    )
+    next = textAt(page, 'Members@odata.nextLink')
   }
   return members
 }
@@ -146,7 +139,7 @@ async function hasOpenReset(send: Send): Promise<boolean> {
   return false
 }
 
-async function awaitTask(send: Send, path: string, firstMs: number): Promise<ResetOutcome> {
+async function awaitTask(send: Send, path: string, firstMs: number): Promise<SwitchOutcome> {
   const untilMs = performance.now() + MAX_TASK_WAIT_MS
   for (let waitMs = firstMs; performance.now() + waitMs < untilMs; ) {
     await sleep(waitMs)
@@ -166,7 +159,7 @@ async function postReset(send: Send, path: string, type: string, etag: string): 
   return response
 }
 
-async function outcomeOf(send: Send, response: BmcResponse): Promise<ResetOutcome> {
+async function outcomeOf(send: Send, response: BmcResponse): Promise<SwitchOutcome> {
   const { status, text } = response
   const task = response.header('location')
   if (status === 202 || status === 303) return task === undefined ? { kind: 'open' } : awaitTask(send, task, retryAfterMs(response))

@@ -1,5 +1,6 @@
 /** HTTP requests to one BMC: authentication, redirects and compression. Credentials are sent to the BMC's own origin only. Adapter. */
 import { unzipSync } from 'node:zlib'
+import { readLimitedStream } from '../../../lib/disk/files.ts'
 import { Connections, type Tls } from '../../../lib/http/connections.ts'
 import { type HttpAnswer, request } from '../../../lib/http/request.ts'
 
@@ -27,15 +28,8 @@ const SESSION_IDLE_MS = 3_000
 
 /** Some BMCs compress although they are asked not to. TextDecoder drops a byte order mark. */
 async function textOf({ chunks, header }: HttpAnswer): Promise<string> {
-  const parts: Uint8Array[] = []
-  let length = 0
-  for await (const chunk of chunks) {
-    length += chunk.length
-    if (length > MAX_BYTES) throw new Error(`the response is longer than ${MAX_BYTES} bytes`)
-    parts.push(chunk)
-  }
-  const bytes = Buffer.concat(parts)
-  const isCompressed = length > 0 && /gzip|deflate/i.test(header('content-encoding') ?? '')
+  const bytes = await readLimitedStream(chunks, MAX_BYTES, () => new Error(`the response is longer than ${MAX_BYTES} bytes`))
+  const isCompressed = bytes.length > 0 && /gzip|deflate/i.test(header('content-encoding') ?? '')
   return new TextDecoder().decode(isCompressed ? unzipSync(bytes, { maxOutputLength: MAX_BYTES }) : bytes)
 }
 
