@@ -9,8 +9,7 @@ import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node
 import { dirname, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import * as z from 'zod/mini'
-import { CgroupControl } from '../../domain/containment/cgroup.ts'
-import { ProcessGroupControl } from '../../domain/containment/process-group.ts'
+import { controlOf } from '../../domain/containment/containment.ts'
 import type { ProcessControl } from '../../domain/containment/verification.ts'
 import { foldersOfPods, FolderWatch } from '../../domain/containment/watch-folders.ts'
 import { readServing, type Workload, WorkloadFinder } from '../../domain/containment/workloads.ts'
@@ -69,7 +68,14 @@ export async function runBootGuard({
   rmSync(releaseFile(stateDirectory), { force: true })
   const pods = await HeldPods.open(settings, isFirstStart)
   const watch = new FolderWatch()
-  const asking = new AgentProbe(askAgent)
+  let isOver = false
+  let agent: AgentAnswer | undefined
+  // Runs concurrently, so that a slow agent cannot delay the freezing of new pods.
+  const ask = async (): Promise<void> => {
+    agent = await askPod(askAgent)
+    setTimeout(() => isOver || agent !== undefined || void ask(), ASK_EVERY_MS)
+  }
+  void ask()
   let vainProbes = 0
   const probing = setInterval(() => {
     void isNoAgentRunning(memberAddresses(stateDirectory)).then((isNone) => (vainProbes = isNone ? vainProbes + 1 : 0))
@@ -79,7 +85,6 @@ export async function runBootGuard({
   try {
     let printAtMs = performance.now() + PRINT_EVERY_MS
     while (!signal.aborted) {
-      const agent = asking.answer()
       if (agent !== undefined) {
         // An agent in dry run never resumes pods.
         if (agent.isDryRun) await pods.release()
@@ -108,7 +113,7 @@ export async function runBootGuard({
     return 'stopped'
   } finally {
     clearInterval(probing)
-    asking.stop()
+    isOver = true
     watch.stop()
   }
 }
@@ -117,36 +122,6 @@ const askPod: (askAgent: BootGuardOptions['askAgent']) => Promise<AgentAnswer | 
   const answer = await askAgent()
   return answer?.isOnHost === true ? undefined : answer
 }
-
-/** Runs concurrently, so that a slow agent cannot delay the freezing of new pods. */
-class AgentProbe {
-  readonly #askAgent: BootGuardOptions['askAgent']
-  readonly #stopping = new AbortController()
-  #answer: AgentAnswer | undefined
-
-  constructor(askAgent: BootGuardOptions['askAgent']) {
-    this.#askAgent = askAgent
-    void this.#ask()
-  }
-
-  answer(): AgentAnswer | undefined {
-    return this.#answer
-  }
-
-  stop(): void {
-    this.#stopping.abort()
-  }
-
-  async #ask(): Promise<void> {
-    while (!this.#stopping.signal.aborted && this.#answer === undefined) {
-      this.#answer = await askPod(this.#askAgent)
-      await sleep(ASK_EVERY_MS)
-    }
-  }
-}
-
-const controlOf = ({ form, cgroupRoot }: BootGuardSettings): ProcessControl =>
-  form === 'cgroup' ? new CgroupControl(cgroupRoot) : new ProcessGroupControl()
 
 /** Pods that already run are left alone: the guard was started on a running node, where the agent is responsible. */
 class HeldPods {

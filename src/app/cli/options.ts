@@ -10,21 +10,17 @@ export function createProgram(name: string): Command {
   return new Command(name).showHelpAfterError().exitOverride(({ exitCode }) => process.exit(exitCode === 0 ? 0 : WRONG_CALL))
 }
 
-export const wholeNumber =
+const numberIn =
+  (pattern: RegExp, kind: string) =>
   (lowest: number, highest: number) =>
   (text: string): number => {
-    const value = /^\d{1,12}$/.test(text) ? Number(text) : Number.NaN
+    const value = pattern.test(text) ? Number(text) : Number.NaN
     if (value >= lowest && value <= highest) return value
-    throw new InvalidArgumentError(`Allowed: a whole number from ${lowest} to ${highest}.`)
+    throw new InvalidArgumentError(`Allowed: ${kind} from ${lowest} to ${highest}.`)
   }
 
-export const aNumber =
-  (lowest: number, highest: number) =>
-  (text: string): number => {
-    const value = /^\d{1,12}(\.\d{1,6})?$/.test(text) ? Number(text) : Number.NaN
-    if (value >= lowest && value <= highest) return value
-    throw new InvalidArgumentError(`Allowed: a number from ${lowest} to ${highest}.`)
-  }
+export const wholeNumber = numberIn(/^\d{1,12}$/, 'a whole number')
+export const aNumber = numberIn(/^\d{1,12}(\.\d{1,6})?$/, 'a number')
 
 /** Parses a list of names that are separated by commas. */
 export const names = (text: string): readonly string[] => text.split(/[\s,]+/).filter((name) => name !== '')

@@ -16,23 +16,25 @@ interface Given {
 
 type Send = (call: { readonly config: string; readonly request: OperatorRequest; readonly waitMs: number }) => Promise<void>
 
-export async function askAll(questions: readonly string[]): Promise<boolean> {
+/** Stops at the first answer that `isExpected` refuses, and at the end of the input. */
+export async function askInTurn(prompts: readonly string[], isExpected: (answer: string, index: number) => boolean): Promise<boolean> {
   const reader = createInterface({ input: process.stdin })
   const lines = reader[Symbol.asyncIterator]()
   try {
-    for (const [index, question] of questions.entries()) {
-      process.stdout.write(`${index + 1}. ${question} [yes/no] `)
-      if (
-        String((await lines.next()).value)
-          .trim()
-          .toLowerCase() !== 'yes'
-      )
-        return false
+    for (const [index, prompt] of prompts.entries()) {
+      process.stdout.write(prompt)
+      const answer = await lines.next()
+      if (answer.done === true || !isExpected(answer.value, index)) return false
     }
     return true
   } finally {
     reader.close()
   }
+}
+
+export function askAll(questions: readonly string[]): Promise<boolean> {
+  const prompts = questions.map((question, index) => `${index + 1}. ${question} [yes/no] `)
+  return askInTurn(prompts, (answer) => answer.trim().toLowerCase() === 'yes')
 }
 
 function addCommand(

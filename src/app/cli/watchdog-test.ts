@@ -1,9 +1,8 @@
-/** `roomfence watchdog-test`: asks for confirmation, then sends the request to the local agent. */
-import { createInterface } from 'node:readline'
 import { loadConfiguration } from '../../domain/config/load.ts'
 import type { WatchdogTested } from '../../domain/containment/watchdog.ts'
 import { readAgent, requestAndWait } from '../agent/requests/client.ts'
 import { printLine } from './options.ts'
+import { askInTurn } from './requests.ts'
 
 const POLL_INTERVAL_MS = 500
 
@@ -32,16 +31,9 @@ export async function testWatchdog(config: string, by: string): Promise<number> 
 }
 
 async function askTwice({ node, timeoutMs = 0 }: WatchdogTested): Promise<boolean> {
-  const questions = [
-    { text: `${node} is reset by its watchdog in ${timeoutMs / 1000} s, without a shutdown. Type yes to continue: `, yes: 'yes' },
-    { text: `Nobody works on ${node}, and nothing is written there? Then type its name: `, yes: node },
+  const prompts = [
+    `${node} is reset by its watchdog in ${timeoutMs / 1000} s, without a shutdown. Type yes to continue: `,
+    `Nobody works on ${node}, and nothing is written there? Then type its name: `,
   ]
-  process.stdout.write(questions[0]?.text ?? '')
-  for await (const line of createInterface({ input: process.stdin })) {
-    if (line !== questions.shift()?.yes) return false
-    const [next] = questions
-    if (!next) return true
-    process.stdout.write(next.text)
-  }
-  return false
+  return askInTurn(prompts, (answer, index) => answer === ['yes', node][index])
 }

@@ -20,7 +20,6 @@ export interface SenderOptions {
   readonly keys: Pick<KeyRing, 'current'>
   /** Monotonic ms. */
   readonly clock: () => number
-  readonly onUnsent?: (reason: UnsentReason, to: NodeId, cause?: unknown) => void
 }
 
 interface Part {
@@ -64,9 +63,9 @@ export class Sender {
   send(to: NodeId, message: WireMessage, path: string | undefined, receiverNonce: Nonce, key = this.#options.keys.current(to)): void {
     if (this.#isStopped) return
     const known = this.#peers.of(to)
-    if (!known) return this.leaveUnsent('no-peer', to)
+    if (!known) return this.countUnsent('no-peer')
     const addresses = path === undefined ? known : known.filter((address) => address.path === path)
-    if (addresses.length === 0) return this.leaveUnsent('no-path', to)
+    if (addresses.length === 0) return this.countUnsent('no-path')
     const parts = this.versions.isFirstRelease(receiverNonce) ? forFirstRelease(message) : this.#partsOf(message)
     for (const address of addresses) for (const part of parts) this.#transmit(to, address, part, receiverNonce, key)
   }
@@ -84,9 +83,8 @@ export class Sender {
     this.#counters.clear()
   }
 
-  leaveUnsent(reason: UnsentReason, to: NodeId, cause?: unknown): void {
+  countUnsent(reason: UnsentReason): void {
     this.unsent[reason] = (this.unsent[reason] ?? 0) + 1
-    this.#options.onUnsent?.(reason, to, cause)
   }
 
   /** Stops sending, and ignores errors while the sockets close. */
@@ -96,9 +94,9 @@ export class Sender {
 
   #transmit(to: NodeId, address: Address, { message, payload }: Part, receiverNonce: Nonce, key: Key): void {
     const socket = this.#sockets.get(address.path)
-    if (!socket) return this.leaveUnsent('no-path', to)
+    if (!socket) return this.countUnsent('no-path')
     const host = this.#peers.numberOf(address.host)
-    if (host === undefined) return this.leaveUnsent('no-address', to)
+    if (host === undefined) return this.countUnsent('no-address')
     const counter = (this.#counters.get(to) ?? 0) + 1
     this.#counters.set(to, counter)
     const { node, incarnation } = this.#options
@@ -108,14 +106,14 @@ export class Sender {
       key,
       payload,
     )
-    if (!encoded.isWhole) return this.leaveUnsent(encoded.reason, to)
+    if (!encoded.isWhole) return this.countUnsent(encoded.reason)
     try {
       socket.send(encoded.bytes, address.port, addressFor(socket, host), (error) => {
-        if (error && !this.#isStopped) this.leaveUnsent('system', to, error)
+        if (error && !this.#isStopped) this.countUnsent('system')
       })
       this.sent += 1
-    } catch (error) {
-      this.leaveUnsent('system', to, error)
+    } catch {
+      this.countUnsent('system')
     }
   }
 

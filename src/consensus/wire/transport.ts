@@ -64,7 +64,6 @@ export interface TransportOptions {
   /** Caches the IP addresses of peers that are configured by name. */
   readonly namesFile?: string
   readonly onRefused?: (reason: ReceiveRefusal, from: NodeId | undefined, path: string) => void
-  readonly onUnsent?: (reason: UnsentReason, to: NodeId, cause?: unknown) => void
   /** A peer keeps sending from an unknown address, so our answers do not reach it. */
   readonly onMoved?: (from: NodeId, address: string, known: readonly string[]) => void
   /** Two processes run as that peer, one of them on a copied state directory. Called repeatedly. */
@@ -108,7 +107,7 @@ export class Transport {
     this.#dropCounter = new DropCounter([...sockets.values()])
     for (const [path, socket] of sockets) {
       socket.on('message', (bytes, { address }) => this.#verify(bytes, { path, atMs: options.clock(), address }))
-      socket.on('error', (error) => this.#sender.leaveUnsent('system', options.node, error))
+      socket.on('error', () => this.#sender.countUnsent('system'))
     }
   }
 

@@ -5,7 +5,7 @@ import { isIP } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { readSmallFile } from '../../lib/disk/files.ts'
 import { Connections, type LastAddress } from '../../lib/http/connections.ts'
-import { type HttpAnswer, request as send, TokenFile } from '../../lib/http/request.ts'
+import { type HttpAnswer, type HttpRequest, request as send, TokenFile } from '../../lib/http/request.ts'
 import type { WitnessAnswer, WitnessRequest } from '../protocol/messages.ts'
 import { readAddresses, saveAddresses } from '../wire/peer-addresses.ts'
 import {
@@ -33,10 +33,6 @@ export interface HttpWitnessOptions {
   readonly reader: Reader
 }
 
-class UnexpectedStatus extends Error {
-  override readonly name = 'UnexpectedStatus'
-}
-
 const NEXT_STEP: { readonly [status: number]: string } = {
   401: 'the token is not the one in the witness’s tokenFile',
   404: 'it has no register yet; in a running cluster, an agent with a permit creates one',
@@ -45,21 +41,15 @@ const NEXT_STEP: { readonly [status: number]: string } = {
   507: 'the witness’s disk is full',
 }
 
-function unexpected(response: Pick<HttpAnswer, 'status'>): UnexpectedStatus {
+function unexpected(response: Pick<HttpAnswer, 'status'>): Error {
   const hint = NEXT_STEP[response.status]
-  return new UnexpectedStatus(`the witness answered ${response.status}${hint === undefined ? '' : `: ${hint}`}`)
+  return new Error(`the witness answered ${response.status}${hint === undefined ? '' : `: ${hint}`}`)
 }
 
 function reasonOf(error: unknown, timeoutMs: number): string {
   if (!(error instanceof Error)) return String(error)
   if (error.name === 'AbortError' || error.name === 'TimeoutError') return `no answer of the witness within ${timeoutMs} ms`
   return error.message
-}
-
-interface Init {
-  readonly method: string
-  readonly headers?: Readonly<Record<string, string>>
-  readonly body?: string
 }
 
 /** @throws the system's error when `caFile` cannot be read. */
@@ -102,7 +92,7 @@ export class HttpWitness {
     return { ca: this.#ca }
   }
 
-  async #call(target: URL, init: Init, signal?: AbortSignal) {
+  async #call(target: URL, init: Omit<HttpRequest, 'url'>, signal?: AbortSignal) {
     const { timeoutMs } = this.#options
     const shown = await this.#token.current(timeoutMs)
     const limit = AbortSignal.timeout(timeoutMs)
@@ -134,7 +124,7 @@ export class HttpWitness {
       epoch: String(request.epoch),
       digest: request.digest,
     }).toString()
-    const { response, body } = await this.#call(target, { method: 'GET' }, signal)
+    const { response, body } = await this.#call(target, { method: 'GET', headers: {} }, signal)
     if (response.status === 404) return { kind: 'failed', id: request.id, reason: unexpected(response).message, isEmpty: true }
     if (response.status !== 200) throw unexpected(response)
     const formats = formatsFrom(response.header(FORMATS_HEADER))

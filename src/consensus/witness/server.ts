@@ -1,10 +1,9 @@
 /** The bundled witness, which serves the register over HTTPS and makes no decisions. The agents detect a restored register by its version. */
 import { createHash, timingSafeEqual, X509Certificate } from 'node:crypto'
-import { statSync } from 'node:fs'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { createServer, type Server } from 'node:https'
 import type { Socket } from 'node:net'
-import { readLimitedStream, readSmallFile, TooLargeError } from '../../lib/disk/files.ts'
+import { readLimitedStream, readSmallFile, stampOf, TooLargeError } from '../../lib/disk/files.ts'
 import { listenOn } from '../../lib/http/listen.ts'
 import { SPOKEN } from '../protocol/formats.ts'
 import { epoch as epochOf, incarnation as incarnationOf, nodeId } from '../protocol/ids.ts'
@@ -57,8 +56,7 @@ function readToken(file: string): Buffer {
   return digest(token)
 }
 
-const stampOf = ({ tlsCertFile, tlsKeyFile, tokenFile }: WitnessOptions): string =>
-  [tlsCertFile, tlsKeyFile, tokenFile].map((file) => statSync(file, { throwIfNoEntry: false })?.mtimeMs ?? '-').join(' ')
+const stampOfSecrets = ({ tlsCertFile, tlsKeyFile, tokenFile }: WitnessOptions): string => stampOf([tlsCertFile, tlsKeyFile, tokenFile])
 
 const readTls = ({ tlsCertFile, tlsKeyFile }: WitnessOptions) => ({
   cert: readSecretFile('tlsCertFile', tlsCertFile),
@@ -112,7 +110,7 @@ export class WitnessServer {
       await register.close()
       throw error
     }
-    witness.#stamp = stampOf(options)
+    witness.#stamp = stampOfSecrets(options)
     witness.#timer = setInterval(() => witness.#reloadIfChanged(), RELOAD_EVERY_MS).unref()
     log.info({ host: options.listen.host, port: witness.port, version: register.current()?.version ?? 0 }, 'witness serves')
     return witness
@@ -126,7 +124,7 @@ export class WitnessServer {
   }
 
   #reloadIfChanged(): void {
-    const stamp = stampOf(this.#options)
+    const stamp = stampOfSecrets(this.#options)
     if (stamp === this.#stamp) return
     this.#stamp = stamp
     try {
@@ -260,25 +258,19 @@ async function write({ register, metrics, log }: Served, request: IncomingMessag
     case 'written':
       log.info({ version: result.version, epoch: proposed.membership.epoch, isAccepted: proposed.accepted !== null }, 'register written')
       // Agents of the first release require `memory` here.
-      answer(response, isCreation ? 201 : 200, { version: result.version, memory: register.memory() }, etagOf(result.version))
-      break
+      return answer(response, isCreation ? 201 : 200, { version: result.version, memory: register.memory() }, etagOf(result.version))
     case 'conflict':
-      answer(response, 412, { register: result.register }, etagOf(result.register.version))
-      break
+      return answer(response, 412, { register: result.register }, etagOf(result.register.version))
     case 'none':
-      refuse(response, 404, 'there is no register yet')
-      break
+      return refuse(response, 404, 'there is no register yet')
     case 'refused':
       log.warn({ reason: result.reason }, 'a write was refused')
-      refuse(response, 409, result.reason)
-      break
+      return refuse(response, 409, result.reason)
     case 'busy':
-      refuse(response, 503, 'too many writes are waiting: try again')
-      break
+      return refuse(response, 503, 'too many writes are waiting: try again')
     case 'failed':
       log.error({ err: result.error }, 'the register could not be written')
-      refuse(response, result.error.code === 'no-space' ? 507 : 503, result.error.message)
-      break
+      return refuse(response, result.error.code === 'no-space' ? 507 : 503, result.error.message)
   }
 }
 

@@ -70,8 +70,7 @@ const HOST_WORDS = 'an IP address or host name'
 
 export const isHost = (text: string): boolean => HOST.test(text)
 export const host = (text: string) => field(z.string().check(z.regex(HOST)), text, HOST_WORDS)
-export const hostOr = (defaultHost: string, text: string) =>
-  field(z._default(z.string().check(z.regex(HOST)), defaultHost), text, HOST_WORDS)
+export const hostOr = (defaultHost: string, text: string) => textOr(HOST, defaultHost, text, HOST_WORDS)
 
 const PORT_WORDS = 'a port number from 1 to 65535'
 const portNumber = () => z.int().check(z.minimum(1), z.maximum(65_535))
@@ -81,8 +80,7 @@ export const portOr = (defaultPort: number, text: string) => field(z._default(po
 const ABSOLUTE = /^\/[^\0]*$/
 const PATH_WORDS = 'an absolute path'
 export const file = (text: string) => field(z.string().check(z.regex(ABSOLUTE)), text, PATH_WORDS)
-export const fileOr = (defaultFile: string, text: string) =>
-  field(z._default(z.string().check(z.regex(ABSOLUTE)), defaultFile), text, PATH_WORDS)
+export const fileOr = (defaultFile: string, text: string) => textOr(ABSOLUTE, defaultFile, text, PATH_WORDS)
 /** A file that may be left out. */
 export const optionalFile = (text: string) => field(z.exactOptional(z.string().check(z.regex(ABSOLUTE))), text, PATH_WORDS)
 
@@ -90,8 +88,7 @@ export const optionalFile = (text: string) => field(z.exactOptional(z.string().c
 const NAME = /^[a-z0-9](?:[a-z0-9.-]{0,251}[a-z0-9])?$/
 const NAME_WORDS = '1 to 253 lower-case letters, digits, "-" and "."'
 export const name = (text: string) => field(z.string().check(z.regex(NAME)), text, NAME_WORDS)
-export const nameOr = (defaultName: string, text: string) =>
-  field(z._default(z.string().check(z.regex(NAME)), defaultName), text, NAME_WORDS)
+export const nameOr = (defaultName: string, text: string) => textOr(NAME, defaultName, text, NAME_WORDS)
 export const isNodeName = (value: string): boolean => NAME.test(value)
 
 /** A heartbeat path's name travels in every packet. */

@@ -174,14 +174,12 @@ describe('containment by process group', () => {
     expect(containment.state()).toBe('paused')
   })
 
-  test.each([{ lookEveryMs: 20 }, { lookEveryMs: 600_000, isHeldSinceBoot: true }])('holds new pods unless exempt: %o', async (looks) => {
-    const exempt = startPod('exempt')
-    const containment = containmentOf({ ...looks, isExempt: (podUid) => podUid === 'exempt' })
+  test.each([{ lookEveryMs: 20 }, { lookEveryMs: 600_000, isHeldSinceBoot: true }])('pauses new pods: %o', async (looks) => {
+    const containment = containmentOf(looks)
     await containment.pause()
     const late = startPod('late')
     await until(() => expect(statesOf('late').every((state) => state === 'T' || state === 'Z')).toBe(true))
     await isStill(late)
-    await writes(exempt)
   })
 
   test('reports a breach that a later check finds', async () => {

@@ -4,7 +4,7 @@ import { CgroupControl } from './cgroup.ts'
 import type { ContainmentConfiguration } from './pod-visibility.ts'
 import { Pods, type PodsOptions } from './pods.ts'
 import { ProcessGroupControl } from './process-group.ts'
-import { type ContainmentResult, type Unverified, verified } from './verification.ts'
+import { type ContainmentResult, type ProcessControl, type Unverified, verified } from './verification.ts'
 import { foldersOfPods, FolderWatch } from './watch-folders.ts'
 
 export interface ContainmentOptions extends PodsOptions {
@@ -28,6 +28,9 @@ export interface Resumed {
   readonly recontained: ContainmentResult | undefined
 }
 
+export const controlOf = ({ form, cgroupRoot }: Pick<ContainmentConfiguration, 'form' | 'cgroupRoot'>): ProcessControl =>
+  form === 'cgroup' ? new CgroupControl(cgroupRoot) : new ProcessGroupControl()
+
 /** Repeated calls share a result. A pause never weakens a kill, and a kill supersedes a pending pause. No call rejects. */
 export class Containment {
   readonly pods: Pods
@@ -43,8 +46,7 @@ export class Containment {
   #underWay: { readonly wanted: ContainmentState; readonly result: Promise<ContainmentResult> } | undefined
 
   constructor(configuration: ContainmentConfiguration, options: ContainmentOptions) {
-    const control = configuration.form === 'cgroup' ? new CgroupControl(configuration.cgroupRoot) : new ProcessGroupControl()
-    this.pods = new Pods(control, configuration, options)
+    this.pods = new Pods(controlOf(configuration), configuration, options)
     this.#options = options
     void this.pods.notice()
     this.#timer = setInterval(() => this.#check(), options.lookEveryMs)

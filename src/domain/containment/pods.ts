@@ -13,8 +13,6 @@ import { type ProcessControl, isSlow, type Unverified } from './verification.ts'
 import { blockVolumeData, ifPresent, isHotplugPod, isLauncher, namesIn, volumeData, type Workload, WorkloadFinder } from './workloads.ts'
 
 export interface PodsOptions {
-  /** Pods that are left alone, by uid. */
-  readonly isExempt?: (podUid: string) => boolean
   /** Pods that serve storage to others, by uid: nothing in the kubelet's directory shows them. */
   readonly isServing?: (podUid: string) => boolean
   /** Demoted after a kill. */
@@ -147,9 +145,7 @@ export class Pods {
   readonly #hasProcesses = async (workload: Workload): Promise<boolean> => (await this.#control.whyNotGone(workload)) !== undefined
 
   async #workloads(): Promise<readonly Workload[]> {
-    return (await this.#workloadFinder.find()).filter(
-      ({ podUid }) => podUid !== this.#configuration.podUid && !this.#options.isExempt?.(podUid),
-    )
+    return (await this.#workloadFinder.find()).filter(({ podUid }) => podUid !== this.#configuration.podUid)
   }
 
   /** A pod that serves storage mounts it in its own namespace, which ends with its last process. */

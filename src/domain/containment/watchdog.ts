@@ -48,25 +48,7 @@ class WatchdogError extends Error {
  * drivers may change it then.
  */
 export function openWatchdog(configuration: WatchdogConfiguration, setTimeoutOf: SetTimeoutOf = byWdctl): Watchdog | undefined {
-  if (configuration.kind === 'none') return undefined
-  const { timeoutFile, nowayoutFile, timeoutSeconds } = configuration
-  const device = numberedDevice(configuration)
-  const givenMs = readTimeoutMs(timeoutFile)
-  const mayDisarm = !isNowayout(nowayoutFile)
-  const folder = dirname(timeoutFile)
-  const identity = readOptional(join(folder, 'identity'))
-  refuseAnother(device, folder, identity)
-  const options = readOptional(join(folder, 'options'))
-  refuseUnreliable(device, folder, identity, options)
-  if (timeoutSeconds !== undefined && givenMs !== timeoutSeconds * 1000) setTimeoutOf(device, timeoutSeconds)
-  const descriptor = open(device)
-  const timeoutMs = timeoutOfOpened(descriptor, configuration, identity)
-  return new Watchdog({ device, folder, descriptor, timeoutMs, identity, options, mayDisarm })
-}
-
-interface OpenDevice extends Pick<Watchdog, 'descriptor' | 'timeoutMs' | 'identity' | 'options' | 'mayDisarm'> {
-  readonly device: string
-  readonly folder: string
+  return configuration.kind === 'none' ? undefined : new Watchdog(configuration, setTimeoutOf)
 }
 
 export class Watchdog {
@@ -84,14 +66,20 @@ export class Watchdog {
   readonly #device: string
   #isOpen = true
 
-  constructor({ device, folder, descriptor, timeoutMs, identity, options, mayDisarm }: OpenDevice) {
-    this.#device = device
-    this.timeoutMs = timeoutMs
-    this.identity = identity
-    this.options = options
+  constructor(configuration: Device, setTimeoutOf: SetTimeoutOf) {
+    const { timeoutFile, nowayoutFile, timeoutSeconds } = configuration
+    const device = (this.#device = numberedDevice(configuration))
+    const givenMs = readTimeoutMs(timeoutFile)
+    this.mayDisarm = !isNowayout(nowayoutFile)
+    const folder = dirname(timeoutFile)
+    this.identity = readOptional(join(folder, 'identity'))
+    refuseAnother(device, folder, this.identity)
+    this.options = readOptional(join(folder, 'options'))
+    refuseUnreliable(device, folder, this.identity, this.options)
+    if (timeoutSeconds !== undefined && givenMs !== timeoutSeconds * 1000) setTimeoutOf(device, timeoutSeconds)
+    this.descriptor = open(device)
+    this.timeoutMs = timeoutOfOpened(this.descriptor, configuration, this.identity)
     this.timeLeftFile = existsSync(join(folder, 'timeleft')) ? join(folder, 'timeleft') : undefined
-    this.descriptor = descriptor
-    this.mayDisarm = mayDisarm
   }
 
   /** Restarts the timer without blocking, or returns why that failed. Check the permit immediately before. */

@@ -18,26 +18,20 @@ import { fencedEpoch, type FencedIn, isOurs, isUnfencedSince, withoutOurs } from
 export const UNFENCE_ANSWER_ANNOTATION = 'roomfence.io/unfence-answer'
 const UNFENCED_ANNOTATION = 'roomfence.io/unfenced'
 
-/** Keeps an existing request, so that a repeated call is not a new request. Returns its reply, if there is one. */
-async function writeRequest(client: KubeClient, node: NodeId, value: string, signal: AbortSignal): Promise<string | undefined> {
-  const { annotations } = await readNode(client, node, { signal })
-  if (annotations[UNFENCE_ANNOTATION] === value) return annotations[UNFENCE_ANSWER_ANNOTATION]
-  await client.patchMerge(paths.node(node), annotated(UNFENCE_ANNOTATION, value), { signal })
-  return undefined
-}
-
-/** Tries once, because the client repeats its request. @returns the coordinator's reply, once there is one */
+/** Tries once. The client repeats its request, so an existing one is left as it is. @returns the coordinator's reply, once there is one */
 export async function writeUnfenceRequest(
   node: NodeId,
   value: string,
   { client, signal, log }: { readonly client: KubeClient; readonly signal: AbortSignal; readonly log: Log },
 ): Promise<string | undefined> {
   try {
-    return await writeRequest(client, node, value, signal)
+    const { annotations } = await readNode(client, node, { signal })
+    if (annotations[UNFENCE_ANNOTATION] === value) return annotations[UNFENCE_ANSWER_ANNOTATION]
+    await client.patchMerge(paths.node(node), annotated(UNFENCE_ANNOTATION, value), { signal })
   } catch (error) {
     log.warn({ error, node }, `the un-fence of ${node} is not on its Node yet: it needs the API server`)
-    return undefined
   }
+  return undefined
 }
 
 /** The coordinator's replies to the un-fences that are requested now, by node. */

@@ -39,7 +39,8 @@ async function writeSynced(file: string, bytes: Buffer, disk: Disk): Promise<voi
 const BACKUP_IS_NO_WAY =
   'do not restore a backup or NAME.previous: it lacks promises that were made since. Move the directory away and start again; this node then comes back as a new incarnation'
 
-async function loadFrom<T>(files: Files, parse: (value: unknown) => T): Promise<Loaded<T>> {
+async function loadFrom<T>(options: DurableOptions<T>): Promise<Loaded<T>> {
+  const files = filesOf(options)
   let bytes: Buffer
   try {
     bytes = await readFile(files.state)
@@ -53,7 +54,7 @@ async function loadFrom<T>(files: Files, parse: (value: unknown) => T): Promise<
   const record = decodeStateFile(bytes)
   if (!record.isSound) throw new DurableError('corrupt', files.state, record.reason, BACKUP_IS_NO_WAY)
   try {
-    return { kind: 'value', value: parse(record.value), generation: record.generation }
+    return { kind: 'value', value: options.parse(record.value), generation: record.generation }
   } catch (cause) {
     const reason = messageOf(cause)
     throw new DurableError(
@@ -66,11 +67,9 @@ async function loadFrom<T>(files: Files, parse: (value: unknown) => T): Promise<
   }
 }
 
-interface Files {
-  readonly state: string
-  readonly previous: string
-  readonly exists: string
-  readonly aside: string
+function filesOf({ directory, name }: { readonly directory: string; readonly name: string }) {
+  const at = (ending: string) => join(directory, `${name}.${ending}`)
+  return { state: at('state'), previous: at('previous'), exists: at('exists'), aside: at('new') }
 }
 
 export interface DurableOptions<T> {
@@ -92,9 +91,7 @@ const UNREADABLE: ReadonlySet<DurableErrorCode> = new Set(['lost', 'corrupt', 'i
 
 /** @throws DurableError */
 export async function openDurableStore<T>(options: DurableOptions<T>): Promise<DurableStore<T>> {
-  const { directory, name, parse, asJson = (value) => value, disk = realDisk } = options
-  const at = (ending: string) => join(directory, `${name}.${ending}`)
-  const files: Files = { state: at('state'), previous: at('previous'), exists: at('exists'), aside: at('new') }
+  const { directory } = options
   try {
     await mkdir(directory, { recursive: true, mode: 0o700 })
   } catch (cause) {
@@ -102,44 +99,37 @@ export async function openDurableStore<T>(options: DurableOptions<T>): Promise<D
   }
   const lock = await lockDirectory(directory, options.onWanted)
   try {
-    const loaded = await loadFrom(files, parse).catch((error: unknown): Loaded<T> => {
+    const loaded = await loadFrom(options).catch((error: unknown): Loaded<T> => {
       if (options.isReplaceable === true && error instanceof DurableError && UNREADABLE.has(error.code)) return { kind: 'damaged', error }
       throw error
     })
-    return new FileStore({ directory, files, loaded, lock, asJson, disk })
+    return new FileStore(options, loaded, lock)
   } catch (cause) {
     await lock.release()
     throw cause
   }
 }
 
-interface Opened<T> {
-  readonly directory: string
-  readonly files: Files
-  readonly loaded: Loaded<T>
-  readonly lock: DirectoryLock
-  readonly asJson: (value: T) => unknown
-  readonly disk: Disk
-}
-
 class FileStore<T> implements DurableStore<T> {
   readonly loaded: Loaded<T>
-  readonly #options: Opened<T>
+  readonly #options: DurableOptions<T>
+  readonly #lock: DirectoryLock
   #generation: number
   #isMarked = false
   #isClosed = false
   #last: Promise<void> = Promise.resolve()
   #waiting: { value: T; readonly saved: Promise<void> } | undefined
 
-  constructor(options: Opened<T>) {
+  constructor(options: DurableOptions<T>, loaded: Loaded<T>, lock: DirectoryLock) {
     this.#options = options
-    this.loaded = options.loaded
+    this.#lock = lock
+    this.loaded = loaded
     this.#generation = this.loaded.kind === 'value' ? this.loaded.generation : 0
   }
 
   save(value: T): Promise<void> {
     if (this.#isClosed)
-      return Promise.reject(new DurableError('io', this.#options.files.state, 'the store is closed', 'save before closing it'))
+      return Promise.reject(new DurableError('io', filesOf(this.#options).state, 'the store is closed', 'save before closing it'))
     if (this.#waiting !== undefined) {
       this.#waiting.value = value
       return this.#waiting.saved
@@ -158,25 +148,19 @@ class FileStore<T> implements DurableStore<T> {
     if (this.#isClosed) return
     this.#isClosed = true
     await this.#last
-    await this.#options.lock.release()
-  }
-
-  async #keepPrevious(): Promise<void> {
-    const { files } = this.#options
-    await rm(files.previous, { force: true })
-    try {
-      await link(files.state, files.previous)
-    } catch (cause) {
-      if (errnoOf(cause) !== 'ENOENT') throw cause
-    }
+    await this.#lock.release()
   }
 
   async #write(value: T): Promise<void> {
-    const { asJson, files, disk, directory } = this.#options
+    const { asJson = (same) => same, disk = realDisk, directory } = this.#options
+    const files = filesOf(this.#options)
     const bytes = encodeStateFile(this.#generation + 1, asJson(value))
     try {
       await writeSynced(files.aside, bytes, disk)
-      await this.#keepPrevious()
+      await rm(files.previous, { force: true })
+      await link(files.state, files.previous).catch((cause: unknown) => {
+        if (errnoOf(cause) !== 'ENOENT') throw cause
+      })
       await disk.rename(files.aside, files.state)
       this.#generation += 1
       if (!this.#isMarked) {

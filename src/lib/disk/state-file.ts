@@ -6,6 +6,7 @@
  * GENERATION counts the saves, LENGTH is that of the JSON in bytes, SHA256 (hexadecimal) is over `GENERATION LENGTH\n` and the JSON.
  */
 import { createHash } from 'node:crypto'
+import { parseJson } from '../kubernetes/reading.ts'
 
 const MAGIC = 'roomfence-state'
 const FORMAT = '1'
@@ -37,11 +38,8 @@ export function decodeStateFile(bytes: Buffer): DecodedStateFile {
   if (body.length !== Number(match[3])) return torn(`it should have ${match[3]} bytes after its header and has ${body.length}`)
   // Require the canonical spelling, so that a damaged header such as `007` does not pass.
   if (header !== `${MAGIC} ${FORMAT} ${generation} ${body.length} ${checksum(generation, body)}`) return torn('its checksum does not match')
-  try {
-    return { isSound: true, generation, value: JSON.parse(body.toString('utf8')) }
-  } catch {
-    return torn('its checksum matches but it holds no JSON')
-  }
+  const value = parseJson(body.toString('utf8'))
+  return value === undefined ? torn('its checksum matches but it holds no JSON') : { isSound: true, generation, value }
 }
 
 // Readers for single fields of stored state. Each throws an Error that names the field.

@@ -1,7 +1,10 @@
 /** The client of the control socket. It reads from the local agent, and follows a request until it takes effect. */
 import { request as startRequest } from 'node:http'
+import { text as readText } from 'node:stream/consumers'
 import * as z from 'zod/mini'
 import { agentDirectory } from '../../../domain/config/last-valid.ts'
+import { parseJson, textAt } from '../../../lib/kubernetes/reading.ts'
+import { messageOf } from '../../../lib/problem.ts'
 import { controlSocket, pathOf } from './control.ts'
 import { requestTypeOf } from './list.ts'
 import type { OperatorRequest } from './request.ts'
@@ -89,43 +92,21 @@ interface Call {
   readonly limitMs?: number
 }
 
-function call(socketPath: string, { method, path, body = '', limitMs = MAX_CALL_MS }: Call): Promise<unknown> {
-  return new Promise((resolve, reject) => {
-    const sent = startRequest(
-      { socketPath, method, path, headers: { 'content-type': 'application/json' }, timeout: limitMs },
-      (response) => {
-        let text = ''
-        response.setEncoding('utf8')
-        response.on('data', (chunk: string) => {
-          text += chunk
-        })
-        response.on('end', () => {
-          try {
-            const answer: unknown = JSON.parse(text)
-            if (response.statusCode === 404)
-              reject(new Error(`the agent is older than this command, and does not know ${path}. ${USE_OWN_COMMAND}`))
-            else if (method === 'GET' && response.statusCode !== 200)
-              reject(new Error(reasonIn(answer) ?? `the agent of this node returned an error: ${text.trim()}`))
-            else resolve(answer)
-          } catch (cause) {
-            reject(new Error(`${socketPath} answered something else than JSON`, { cause }))
-          }
-        })
-      },
-    )
+async function call(socketPath: string, { method, path, body = '', limitMs = MAX_CALL_MS }: Call): Promise<unknown> {
+  const [status, text] = await new Promise<readonly [number | undefined, string]>((resolve, reject) => {
+    const sent = startRequest({ socketPath, method, path, headers: { 'content-type': 'application/json' }, timeout: limitMs })
+    sent.on('response', (response) => void readText(response).then((all) => resolve([response.statusCode, all]), reject))
     sent.on('timeout', () => sent.destroy(new Error(`no answer within ${limitMs} ms`)))
-    sent.on('error', (cause) => {
-      reject(
-        new Error(
-          `the agent of this node does not answer on ${socketPath}: ${cause.message}. Is it running, and are you root on its node?`,
-          {
-            cause,
-          },
-        ),
-      )
-    })
+    sent.on('error', reject)
     sent.end(body)
+  }).catch((cause: unknown) => {
+    const next = 'Is it running, and are you root on its node?'
+    throw new Error(`the agent of this node does not answer on ${socketPath}: ${messageOf(cause)}. ${next}`, { cause })
   })
+  const answer = parseJson(text)
+  if (answer === undefined) throw new Error(`${socketPath} answered something else than JSON`)
+  if (status === 404) throw new Error(`the agent is older than this command, and does not know ${path}. ${USE_OWN_COMMAND}`)
+  if (method === 'GET' && status !== 200)
+    throw new Error(textAt(answer, 'reason') || `the agent of this node returned an error: ${text.trim()}`)
+  return answer
 }
-
-const reasonIn = (answer: unknown): string | undefined => z.object({ reason: z.string() }).safeParse(answer).data?.reason
