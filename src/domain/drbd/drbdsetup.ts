@@ -7,7 +7,7 @@ import { CommandRunner } from './execute.ts'
 import { EventFollower } from './follower.ts'
 import { named, type Resource, reusing } from './model.ts'
 import { Namespaces } from './namespaces.ts'
-import { trackNewConnections } from './new-connections.ts'
+import { NewConnections } from './new-connections.ts'
 import { parseShow, type ShownResource } from './show.ts'
 import { parseStatus } from './status.ts'
 
@@ -102,7 +102,7 @@ export class LocalDrbd implements Drbd {
   readonly #follower: EventFollower
   readonly #timer: NodeJS.Timeout
   readonly #listeners = new Set<DrbdListener>()
-  readonly #markNew = trackNewConnections()
+  readonly #newConnections = new NewConnections()
   #current: DrbdSnapshot = { kind: 'unknown', reason: 'not read yet' }
   #reading: Wanted | undefined
   #next: Wanted | undefined
@@ -213,7 +213,11 @@ export class LocalDrbd implements Drbd {
     const options: ShownResource[] = []
     const read = await Promise.all(
       names.map(async (name) => {
-        const [resource = missing(name)] = this.#markNew([named(await this.#status(name), name) ?? missing(name)], readAtMs, true)
+        const [resource = missing(name)] = this.#newConnections.mark(
+          [named(await this.#status(name), name) ?? missing(name)],
+          readAtMs,
+          true,
+        )
         if (wanted.options.has(name) || !isSameState(resource, named(before.resources, name)))
           options.push(named(this.#parseShow(await this.#runner.ask('show', name)), name) ?? missing(name))
         return resource
@@ -229,12 +233,12 @@ export class LocalDrbd implements Drbd {
     const before = last.kind === 'known' ? last : undefined
     const readAtMs = this.#nowMs()
     if (!exists(procDrbd)) {
-      this.#markNew([], readAtMs)
+      this.#newConnections.mark([], readAtMs)
       return { kind: 'absent', readAtMs }
     }
     let resources: readonly Resource[]
     try {
-      resources = reusing(before?.resources, this.#markNew(await this.#status(), readAtMs))
+      resources = reusing(before?.resources, this.#newConnections.mark(await this.#status(), readAtMs))
     } catch (error) {
       return { kind: 'unknown', reason: messageOf(error) }
     }

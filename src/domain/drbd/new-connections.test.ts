@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { drbdFixture, quietView } from '../../../test/support/survivor-views.ts'
 import { planLoser } from './loser.ts'
 import type { Connection, Resource } from './model.ts'
-import { trackNewConnections } from './new-connections.ts'
+import { NewConnections } from './new-connections.ts'
 import { parseStatus } from './status.ts'
 
 const recorded = parseStatus(drbdFixture('survivor-secondary.status-9.22'))[0] as Resource
@@ -12,9 +12,9 @@ type Reading = readonly [atMs: number, state: Connection['connectionState'] | 'n
 
 /** The last step of a fenced node that has killed its workloads, and may reconnect. */
 function stepAfter(...readings: readonly Reading[]): string | undefined {
-  const track = trackNewConnections()
+  const connections = new NewConnections()
   const seen = readings.map(([atMs, connectionState]) =>
-    track(
+    connections.mark(
       connectionState === 'no resource'
         ? []
         : [{ ...recorded, connections: recorded.connections.map((one) => ({ ...one, connectionState })) }],

@@ -9,13 +9,13 @@ import type { Resource } from './model.ts'
 /** After this time the adjust has ended or failed. */
 const ADJUST_TIMEOUT_MS = 10_000
 
-type Marker = (resources: readonly Resource[], nowMs: number, isPartial?: boolean) => readonly Resource[]
-
-/** @returns a function to call with every reading. Without the module, a reading has no resources. */
-export function trackNewConnections(): Marker {
+export class NewConnections {
   /** When each connection appeared, if it has been StandAlone ever since. The connections of the first reading count as old. */
-  let known: Map<string, ReadonlyMap<number, number>> | undefined
-  return (resources, nowMs, isPartial = false) => {
+  #known: Map<string, ReadonlyMap<number, number>> | undefined
+
+  /** Call it with every reading. Without the module, a reading has no resources. */
+  mark(resources: readonly Resource[], nowMs: number, isPartial = false): readonly Resource[] {
+    const known = this.#known
     const next = isPartial && known ? known : new Map<string, ReadonlyMap<number, number>>()
     const marked = resources.map((resource) => {
       const times = new Map<number, number>()
@@ -28,7 +28,7 @@ export function trackNewConnections(): Marker {
       next.set(resource.name, times)
       return { ...resource, connections }
     })
-    known = next
+    this.#known = next
     return marked
   }
 }

@@ -9,7 +9,7 @@ import { parseJson } from '../../lib/kubernetes/reading.ts'
 import { paths } from '../../lib/kubernetes/resources.ts'
 import { persistentVolumeView, volumeAttributes } from '../../lib/kubernetes/volumes.ts'
 import { messageOf } from '../../lib/problem.ts'
-import { cachedFor } from '../../lib/time/poll.ts'
+import { CachedRead } from '../../lib/time/poll.ts'
 import type { DataAnswer, Plugin } from '../plugin.ts'
 
 // What a storage hook is asked about a volume, and what it may answer (docs/integrations/storage-hooks.md). Pure.
@@ -57,10 +57,10 @@ export const hookPlugin: Plugin = {
       drivers,
       forFence: ({ nodes, rooms }) => {
         // Concurrent questions share one list.
-        const listed = cachedFor(ATTRIBUTES_FRESH_MS, nowMs, async () => readAttributes(client, drivers))
+        const listed = new CachedRead(ATTRIBUTES_FRESH_MS, nowMs, async () => readAttributes(client, drivers))
         return {
           isDataCurrent: async (handle, driver) => {
-            const attributes = (await listed()).get(`${driver} ${handle}`) ?? {}
+            const attributes = (await listed.get()).get(`${driver} ${handle}`) ?? {}
             return ask(byDriver[driver] ?? '', { version: EXCHANGE, driver, handle, attributes, fenced: [...nodes], rooms: [...rooms] })
           },
         }

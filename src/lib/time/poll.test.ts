@@ -1,6 +1,6 @@
 import { setImmediate as settled } from 'node:timers/promises'
 import { expect, test } from 'vitest'
-import { cachedFor, Poll } from './poll.ts'
+import { CachedRead, Poll } from './poll.ts'
 
 function scene(afterErrorMs?: number) {
   let nowMs = 0
@@ -53,12 +53,12 @@ test('a wake-up during a run is not lost', async () => {
 
 test('a cached read is shared until it is too old', async () => {
   let nowMs = 0
-  const read = cachedFor(
+  const cached = new CachedRead(
     100,
     () => nowMs,
     async () => nowMs,
   )
   const values = []
-  for (nowMs of [0, 99, 100]) values.push(await read())
+  for (nowMs of [0, 99, 100]) values.push(await cached.get())
   expect(values).toEqual([0, 0, 100])
 })

@@ -45,11 +45,21 @@ export class Poll<Arguments extends readonly unknown[] = []> {
 }
 
 /** All callers within `freshMs` of a read share its result, or its failure. */
-export function cachedFor<Value>(freshMs: number, nowMs: () => number, read: () => Promise<Value>): () => Promise<Value> {
-  let last: { readonly atMs: number; readonly value: Promise<Value> } | undefined
-  return async () => {
-    if (!last || nowMs() - last.atMs >= freshMs) last = { atMs: nowMs(), value: read() }
-    return last.value
+export class CachedRead<Value> {
+  readonly #freshMs: number
+  readonly #nowMs: () => number
+  readonly #read: () => Promise<Value>
+  #last: { readonly atMs: number; readonly value: Promise<Value> } | undefined
+
+  constructor(freshMs: number, nowMs: () => number, read: () => Promise<Value>) {
+    this.#freshMs = freshMs
+    this.#nowMs = nowMs
+    this.#read = read
+  }
+
+  readonly get = async (): Promise<Value> => {
+    if (!this.#last || this.#nowMs() - this.#last.atMs >= this.#freshMs) this.#last = { atMs: this.#nowMs(), value: this.#read() }
+    return this.#last.value
   }
 }
 

@@ -145,12 +145,10 @@ const spreadOf = (group: unknown): readonly string[] => [
 
 /** LINSTOR takes a connection's option from the resource definition, the node connection, the group or the controller, in this order. */
 function resourcesOf({ view, definitions, groups, cluster, connections }: Answers): readonly DrbdResource[] {
-  const replicas = Map.groupBy(listAt({ view }, 'view'), (resource) => textAt(resource, 'name'))
-  const groupOf = new Map(listAt({ groups }, 'groups').map((group) => [textAt(group, 'name'), group]))
-  const between = new Map(
-    listAt({ connections }, 'connections').map((one) => [pairKey([textAt(one, 'node_a'), textAt(one, 'node_b')]), optionsIn(one)]),
-  )
-  return listAt({ definitions }, 'definitions').map((definition) => {
+  const replicas = Map.groupBy(listAt(view), (resource) => textAt(resource, 'name'))
+  const groupOf = new Map(listAt(groups).map((group) => [textAt(group, 'name'), group]))
+  const between = new Map(listAt(connections).map((one) => [pairKey([textAt(one, 'node_a'), textAt(one, 'node_b')]), optionsIn(one)]))
+  return listAt(definitions).map((definition) => {
     const [name, group] = [textAt(definition, 'name'), textAt(definition, 'resource_group_name')]
     const layers = listAt(definition, 'layer_data').map((layer) => textAt(layer, 'type').toUpperCase())
     const levels: readonly Options[] = [optionsIn(definition), optionsIn(groupOf.get(group)), optionsIn({ props: cluster })]

@@ -1,6 +1,7 @@
 /** Both sides of the roll call of `roomfence init`. Adapter shell. */
 import { randomUUID } from 'node:crypto'
 import type { NodeId } from '../../../consensus/protocol/ids.ts'
+import { type Peer } from '../../../consensus/wire/peer-addresses.ts'
 import type { Env } from '../../../domain/env.ts'
 import type { KubeClient } from '../../../lib/kubernetes/client.ts'
 import { ignoring, isKubeError } from '../../../lib/kubernetes/errors.ts'
@@ -9,7 +10,6 @@ import { named, paths } from '../../../lib/kubernetes/resources.ts'
 import { realClock, sleep } from '../../../lib/time/clock.ts'
 import type { Network } from '../peers/network.ts'
 import {
-  type CalledAgent,
   doAllHear,
   type Hearing,
   hearingOf,
@@ -27,7 +27,7 @@ const LOOK_EVERY_MS = 500
 export async function callRoll(
   client: KubeClient,
   namespace: string,
-  agents: readonly CalledAgent[],
+  agents: readonly Peer[],
   timeoutMs: number,
 ): Promise<readonly Hearing[]> {
   const call: RollCall = { id: randomUUID(), agents: agents.map(({ node, addresses }) => ({ node, addresses })) }

@@ -8,7 +8,7 @@ import { ignoring } from '../../../lib/kubernetes/errors.ts'
 import { listNodes, nodeView } from '../../../lib/kubernetes/node.ts'
 import { numberAt, textAt } from '../../../lib/kubernetes/reading.ts'
 import { paths } from '../../../lib/kubernetes/resources.ts'
-import type { Advice } from '../../../lib/problem.ts'
+import { type Finding, warn } from '../../../report/check.ts'
 import { agentsOn, GENESIS_NAME, readGenesis } from '../state/membership-source.ts'
 
 export interface StoredItem {
@@ -16,10 +16,6 @@ export interface StoredItem {
   readonly name: string
   readonly clusterId: string
   readonly epoch: number
-}
-
-export interface Mismatch extends Advice {
-  readonly level: 'warn' | 'fail'
 }
 
 /** The manifests of earlier versions do not let `init` list custom resources. */
@@ -57,14 +53,14 @@ export async function readRegister(witness: Pick<HttpWitness, 'request'> | undef
 }
 
 /** @param difference see `bootGuardMismatch` */
-export const bootGuardLeftover = (node: string, difference: string): Mismatch => ({
-  level: 'warn',
-  reason: `the boot guard on ${node} is left over: ${difference}`,
-  next: `enable bootGuard in the chart and restart the agent of ${node}, or remove the guard: docs/remove.md`,
-})
+export const bootGuardLeftover = (node: string, difference: string): Finding =>
+  warn(
+    `the boot guard on ${node} is left over: ${difference}`,
+    `enable bootGuard in the chart and restart the agent of ${node}, or remove the guard: docs/remove.md`,
+  )
 
 /** The boot guards that the agents reported when they started. */
-export async function readLeftoverBootGuards(client: KubeClient): Promise<readonly Mismatch[]> {
+export async function readLeftoverBootGuards(client: KubeClient): Promise<readonly Finding[]> {
   const items = await listNodes(client)
   return agentsOn(items).flatMap(({ node, leftoverBootGuard }) =>
     leftoverBootGuard === undefined ? [] : [bootGuardLeftover(node, leftoverBootGuard)],
@@ -72,7 +68,7 @@ export async function readLeftoverBootGuards(client: KubeClient): Promise<readon
 }
 
 /** The failover compares the two ids to see whether a node has rebooted. The host agent adds a suffix to its own. */
-export function otherBootId(node: string, ofAgent: string, ofKubelet: string): readonly Mismatch[] {
+export function otherBootId(node: string, ofAgent: string, ofKubelet: string): readonly Finding[] {
   if (ofAgent.startsWith(ofKubelet)) return []
   const reason = `Node ${node} shows the boot id ${ofKubelet}, but its agent reads ${ofAgent}: after a fence, its pods on storage other than DRBD would wait for an operator`
   return [{ level: 'warn', reason, next: 'make sure that its kubelet runs, and that bootIdFile is the file that the kubelet reads' }]
@@ -91,10 +87,10 @@ export function mismatches(
   stored: readonly StoredItem[],
   cluster: Pick<StoredItem, 'clusterId' | 'epoch'>,
   namespace: string,
-): readonly Mismatch[] {
+): readonly Finding[] {
   const odd = stored.filter(({ clusterId, epoch }) => clusterId !== cluster.clusterId || epoch > cluster.epoch)
   return [...Map.groupBy(odd, ({ kind }) => kind)].flatMap(([kind, ofKind]) =>
-    [...Map.groupBy(ofKind, ({ clusterId }) => clusterId)].map(([clusterId, group]): Mismatch => {
+    [...Map.groupBy(ofKind, ({ clusterId }) => clusterId)].map(([clusterId, group]): Finding => {
       const names = group.map(({ name }) => name)
       const what = `${kind} ${firstNames(names)}`
       const removal = REMOVAL[kind](names.join(' '), namespace)

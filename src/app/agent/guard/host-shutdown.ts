@@ -5,6 +5,7 @@
 import { existsSync, rmSync } from 'node:fs'
 import type { Env } from '../../../domain/env.ts'
 import { readOptional } from '../../../lib/disk/files.ts'
+import { virtualMachineInstanceView } from '../../../lib/kubernetes/kubevirt.ts'
 import { listAt, textAt } from '../../../lib/kubernetes/reading.ts'
 import { paths } from '../../../lib/kubernetes/resources.ts'
 
@@ -82,12 +83,10 @@ export class HostShutdown {
 
   async #listGuests(): Promise<readonly Guest[]> {
     const { items } = await this.#env.client.list(paths.virtualMachineInstances, {
-      project: (vmi) =>
-        textAt(vmi, 'status', 'nodeName') === this.#env.configuration.node &&
-        textAt(vmi, 'status', 'phase') === 'Running' &&
-        textAt(vmi, 'metadata', 'deletionTimestamp') === ''
-          ? { namespace: textAt(vmi, 'metadata', 'namespace'), name: textAt(vmi, 'metadata', 'name') }
-          : undefined,
+      project: (vmi) => {
+        const { namespace, name, nodeName, phase, isTerminating } = virtualMachineInstanceView(vmi)
+        return nodeName === this.#env.configuration.node && phase === 'Running' && !isTerminating ? { namespace, name } : undefined
+      },
       signal: AbortSignal.timeout(CALL_TIMEOUT_MS),
     })
     return items

@@ -10,7 +10,7 @@ import { type Homecoming, planHomecoming } from '../../../domain/migration/home.
 import { isAllowed, type KubeClient } from '../../../lib/kubernetes/client.ts'
 import { messageOf } from '../../../lib/problem.ts'
 import { realClock } from '../../../lib/time/clock.ts'
-import { cachedFor } from '../../../lib/time/poll.ts'
+import { CachedRead } from '../../../lib/time/poll.ts'
 import { mayBeInQuarantine } from '../../../report/conditions/reboot.ts'
 
 // Reads the Fences for the status page, newest first.
@@ -33,7 +33,7 @@ export class FenceReader {
   #known: readonly Fence[] = []
 
   constructor(env: Pick<Env, 'client' | 'nowMs' | 'signal'>) {
-    this.read = cachedFor(EVERY_MS, env.nowMs, async () => this.#list(env))
+    this.read = new CachedRead(EVERY_MS, env.nowMs, async () => this.#list(env)).get
   }
 
   async #list({ client, signal }: Pick<Env, 'client' | 'signal'>): Promise<FencesRead> {

@@ -4,7 +4,7 @@ import type { Storage } from '../../../domain/drbd/runtime/storage.ts'
 import type { Env } from '../../../domain/env.ts'
 import type { Fence, Stall } from '../../../domain/failover/fence/fence.ts'
 import type { Incident } from '../../../domain/failover/outcome/losses.ts'
-import { cachedFor } from '../../../lib/time/poll.ts'
+import { CachedRead } from '../../../lib/time/poll.ts'
 import type { AgentFacts, ClusterCount, OtherAgent } from '../../../report/conditions/agent-facts.ts'
 import { checkAll } from '../../../report/conditions/catalogue.ts'
 import type { Condition } from '../../../report/conditions/condition.ts'
@@ -40,8 +40,8 @@ export class Report {
   readonly #instances: VmWatch
   readonly #followed: IncidentFollower
   readonly #configMap: StatusConfigMap
-  readonly #readAgents
-  readonly #readCount
+  readonly #otherAgents
+  readonly #publishedCount
   readonly #version = fullVersion()
   #agents: readonly OtherAgent[] = []
   #stalls: readonly Stall[] = []
@@ -58,8 +58,8 @@ export class Report {
     this.#instances = new VmWatch(env)
     this.#followed = new IncidentFollower(env, { ...sources, instances: this.#instances, stalls: () => this.#stalls })
     this.#configMap = new StatusConfigMap(env)
-    this.#readAgents = cachedFor(AGENTS_FRESH_MS, nowMs, async () => readOtherAgents(env))
-    this.#readCount = cachedFor(COUNT_FRESH_MS, nowMs, async () => {
+    this.#otherAgents = new CachedRead(AGENTS_FRESH_MS, nowMs, async () => readOtherAgents(env))
+    this.#publishedCount = new CachedRead(COUNT_FRESH_MS, nowMs, async () => {
       this.#countReadAtMs = nowMs()
       const count = !sources.isCoordinator() && state().process.isApiReachable ? await this.#configMap.readCount() : undefined
       if (count) this.#published = { count, atMs: nowMs() }
@@ -81,7 +81,7 @@ export class Report {
     const { storage } = this.#sources
     if (!state().durable.membership) return
     if (state().process.isApiReachable) this.#instances.review()
-    if (nowMs() - this.#countReadAtMs >= (this.#count() ? COUNT_EVERY_MS : COUNT_RETRY_MS)) void this.#readCount()
+    if (nowMs() - this.#countReadAtMs >= (this.#count() ? COUNT_EVERY_MS : COUNT_RETRY_MS)) void this.#publishedCount.get()
     const inventory = this.#instances.inventory()
     if (inventory && inventory.instances.size > 0 && nowMs() - this.#stallsAtMs >= STALLS_EVERY_MS) {
       const facts = { state: state(), nowMs: nowMs(), inventory, storage: storage.status(), reported: storage.reported }
@@ -93,8 +93,8 @@ export class Report {
 
   /** Brings the facts up to date for an operator, within about a second. */
   async refresh(): Promise<void> {
-    const count = Promise.race([this.#readCount(), this.#env.sleep(COUNT_WAIT_MS)])
-    const [agents] = await Promise.all([this.#readAgents(), this.#followed.refresh(), count])
+    const count = Promise.race([this.#publishedCount.get(), this.#env.sleep(COUNT_WAIT_MS)])
+    const [agents] = await Promise.all([this.#otherAgents.get(), this.#followed.refresh(), count])
     this.#agents = agents
   }
 

@@ -70,13 +70,7 @@ export async function startControl({ path, reads, reply, log }: ControlOptions):
     })
   })
   if (problem) log.error({ error: problem, path }, 'could not open the control socket: commands do not work on this node')
-  return {
-    stop: () =>
-      new Promise((resolve) => {
-        server.close(() => resolve())
-        server.closeAllConnections()
-      }),
-  }
+  return { stop: () => new Promise((resolve) => server.close(() => resolve()).closeAllConnections()) }
 }
 
 /** A waiting command repeats its request every two seconds. The request therefore ends soon after the command does. */

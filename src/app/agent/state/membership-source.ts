@@ -7,6 +7,7 @@ import type { Setup } from '../../../consensus/protocol/messages.ts'
 import { firstNames } from '../../../consensus/protocol/reasons.ts'
 import type { Durable } from '../../../consensus/protocol/state.ts'
 import { parseMembership, timesSchema } from '../../../consensus/wire/membership-schema.ts'
+import { type Peer } from '../../../consensus/wire/peer-addresses.ts'
 import type { Env } from '../../../domain/env.ts'
 import type { KubeClient } from '../../../lib/kubernetes/client.ts'
 import { ignoring } from '../../../lib/kubernetes/errors.ts'
@@ -20,15 +21,10 @@ import { inColumns } from '../../../report/conditions/columns.ts'
 export const ROLL_CALL_NAME = 'roomfence-roll-call'
 export const rollCallPath = (namespace: string): string => `/api/v1/namespaces/${namespace}/configmaps/${ROLL_CALL_NAME}`
 
-export interface CalledAgent {
-  readonly node: NodeId
-  readonly addresses: readonly Address[]
-}
-
 export interface RollCall {
   /** Unique for each call, so that earlier answers do not count. */
   readonly id: string
-  readonly agents: readonly CalledAgent[]
+  readonly agents: readonly Peer[]
 }
 
 /** An agent's answer, which is part of its Node annotation. */

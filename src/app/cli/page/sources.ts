@@ -1,5 +1,6 @@
 /** Where the page gets its overview: from the agent of this node, or from the status that the coordinator publishes. Adapter. */
-import { cachedFor } from '../../../lib/time/poll.ts'
+import { nowMs } from '../../../lib/time/clock.ts'
+import { CachedRead } from '../../../lib/time/poll.ts'
 import { timeText } from '../../../report/conditions/vm-lines.ts'
 import type { AgentStatus } from '../../agent/queries/status.ts'
 import { readAgent } from '../../agent/requests/client.ts'
@@ -21,11 +22,7 @@ export const agentSource =
   }
 
 export const publishedSource = (viewer: Viewer): PageSource =>
-  cachedFor(
-    PUBLISHED_FRESH_MS,
-    () => performance.now(),
-    async () => {
-      const { overview, at } = await readPublished(viewer)
-      return partsOf(overview, `published at ${timeText(at)}`)
-    },
-  )
+  new CachedRead(PUBLISHED_FRESH_MS, nowMs, async () => {
+    const { overview, at } = await readPublished(viewer)
+    return partsOf(overview, `published at ${timeText(at)}`)
+  }).get

@@ -10,7 +10,7 @@ import type { Tls } from '../../../lib/http/connections.ts'
 import { textAt } from '../../../lib/kubernetes/reading.ts'
 import { paths } from '../../../lib/kubernetes/resources.ts'
 import type { Log } from '../../../lib/observe/log.ts'
-import { cachedFor } from '../../../lib/time/poll.ts'
+import { CachedRead } from '../../../lib/time/poll.ts'
 import type { Plugin, PowerContext, PowerState, PowerSwitch } from '../../plugin.ts'
 import {
   type Bmc,
@@ -47,8 +47,8 @@ export const redfishPlugin = (bmcAt = connect): Plugin => ({
     const opened = bindings.catch((error: unknown) => log.error({ error }, 'no BMC is used: cannot write the state directory'))
     const shared = {
       bindings,
-      machines: cachedFor(NODES_FRESH_MS, nowMs, async () => listMachines(context)),
-      closeBindings: cachedFor(Infinity, nowMs, async () => (await opened)?.close()),
+      machines: new CachedRead(NODES_FRESH_MS, nowMs, async () => listMachines(context)).get,
+      closeBindings: async () => (await opened)?.close(),
     }
     return Object.entries(bmcs).map(([node, url]) => switchOf(node, url, bmcAt(url, node, secret), shared))
   },

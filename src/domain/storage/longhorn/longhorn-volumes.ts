@@ -7,7 +7,7 @@ import { isKubeError } from '../../../lib/kubernetes/errors.ts'
 import { at, mapAt, textAt } from '../../../lib/kubernetes/reading.ts'
 import { paths } from '../../../lib/kubernetes/resources.ts'
 import { messageOf } from '../../../lib/problem.ts'
-import { cachedFor, Poll } from '../../../lib/time/poll.ts'
+import { CachedRead, Poll } from '../../../lib/time/poll.ts'
 import type { Env } from '../../env.ts'
 import { refusalReason } from '../../failover/executor/rbac.ts'
 import { readFence } from '../../failover/fence/fence-object.ts'
@@ -69,7 +69,7 @@ export class LonghornVolumes implements StorageSystem {
     const { client, nowMs } = env
     this.#env = env
     this.#poll = new Poll(async () => this.#read(), { nowMs, everyMs: READ_EVERY_MS, onError: (error) => this.#onError(error) })
-    this.#replicas = cachedFor(FRESH_MS, nowMs, async () => (await client.list(REPLICAS, { project: replicaOf })).items)
+    this.#replicas = new CachedRead(FRESH_MS, nowMs, async () => (await client.list(REPLICAS, { project: replicaOf })).items)
   }
 
   review(): void {
@@ -78,7 +78,7 @@ export class LonghornVolumes implements StorageSystem {
 
   forFence({ id, nodes }: CommittedFence, guarded: KubeClient) {
     const isLost = (node: string): boolean => nodes.some((one) => one === node) || !this.#isAlive(node)
-    const record = new ReplicaRecord(id, guarded, async () => replicasAtFence(await this.#replicas(), this.#seen, isLost))
+    const record = new ReplicaRecord(id, guarded, async () => replicasAtFence(await this.#replicas.get(), this.#seen, isLost))
     return {
       /** Stores what is known in the Fence, before any pod is touched. No requests are made without Longhorn volumes. */
       onRecorded: (): void => {
@@ -88,7 +88,7 @@ export class LonghornVolumes implements StorageSystem {
       isDataCurrent: async (volume: string): Promise<DataAnswer> => {
         try {
           const atFence = await record.ensure()
-          return judgeVolume(volume, await this.#replicas(), atFence, isLost)
+          return judgeVolume(volume, await this.#replicas.get(), atFence, isLost)
         } catch (error) {
           return unknownData(`its replicas cannot be read: ${messageOf(error)}`)
         }
