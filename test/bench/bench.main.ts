@@ -160,7 +160,7 @@ program
 program
   .command('false-fences')
   .description('what is fenced and paused by mistake where packets are lost and agents are late, in the simulator')
-  .option('--hours <number>', 'simulated, of each trouble', aNumber(0.01, 10_000), 24)
+  .option('--hours <number>', 'simulated, of each disturbance', aNumber(0.01, 10_000), 24)
   .option('--permits <seconds>', 'timings.permitMs, a table for each, with commas between', someSeconds, [5, 4, 3])
   .option('--heartbeat <seconds>', 'timings.heartbeatMs', aNumber(0.05, 5), 0.5)
   .option('--detection <seconds>', 'timings.detectMs, or less where the permit is short', aNumber(0.2, 60), 3)
@@ -215,8 +215,8 @@ program
   )
   .option('--minutes <number>', 'for how long', aNumber(1, 1_440), 60)
   .option('--packets <number>', 'forged packets a second at each agent', wholeNumber(0, 100_000), 2_000)
-  .option('--most-packets <number>', 'and at one of them, each in its turn', wholeNumber(0, 100_000), 20_000)
-  .option('--trouble', '30 % of all packets lost, both processors busy, and each minute agents that stand still for seconds')
+  .option('--max-packets <number>', 'and at one of them, each in its turn', wholeNumber(0, 100_000), 20_000)
+  .option('--faults', '30 % of all packets lost, both processors busy, and each minute agents that stand still for seconds')
   .option('--report <file>', 'gets the figures of each minute, and at the end the result', 'soak.log')
   .action(async (options: Omit<SoakOptions, 'program'>) => {
     const directory = mkdtempSync(join(tmpdir(), 'roomfence-bench-'))

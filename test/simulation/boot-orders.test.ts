@@ -34,7 +34,7 @@ const links: Readonly<Record<'there' | 'late' | 'cut', Planned>> = {
   ],
   cut: [[BLACKOUT_MS - 100, linkCut]],
 }
-const again: Readonly<Record<'nobody' | 'a node', Planned>> = {
+const second: Readonly<Record<'nobody' | 'a node', Planned>> = {
   nobody: [],
   'a node': [
     [BLACKOUT_MS + 3_000, { kind: 'power-off', target: 'b1' }],
@@ -110,9 +110,9 @@ async function firstWrong(
 
 const shipped = { runSchedule }
 const connected = [links.there, links.late].flatMap((link) =>
-  Object.values(again).flatMap((fails) => boots.map((one) => scheduleOf(one, link, fails, fails === again.nobody))),
+  Object.values(second).flatMap((fails) => boots.map((one) => scheduleOf(one, link, fails, fails === second.nobody))),
 )
-const apart = Object.values(again).flatMap((fails) => boots.map((one) => scheduleOf(one, links.cut, fails, false)))
+const apart = Object.values(second).flatMap((fails) => boots.map((one) => scheduleOf(one, links.cut, fails, false)))
 
 describe('after a blackout', () => {
   it('no node is fenced in any boot order, and all VMs run again', async () => {

@@ -30,15 +30,15 @@ const everyOf = <A, B>(some: readonly A[], others: readonly B[]): readonly (read
 /** b1 is away for four seconds, and its copy is believed meanwhile. Both are heard before the rooms are cut. */
 const copy: Fault = { kind: 'copy', target: 'b1', at: 'a1', forMs: 60_000 }
 const crash: Fault = { kind: 'crash', target: 'b1', backMs: 100 }
-const anew: readonly (readonly Fault[])[] = [[], [crash], [copy], [crash, copy]]
-const copied = everyOf(everyOf([5_200, 5_700, 6_200], [13_500, 14_500, 16_000]), anew).map(([[copiedMs, cutMs], again]) =>
+const replacements: readonly (readonly Fault[])[] = [[], [crash], [copy], [crash, copy]]
+const copied = everyOf(everyOf([5_200, 5_700, 6_200], [13_500, 14_500, 16_000]), replacements).map(([[copiedMs, cutMs], replacement]) =>
   scheduleOf(1, {
     options: { hasWitness: false, preferredRoom: 'b', nodesOfRooms: [1, 2], vms: 0 },
     planned: [
       [5_000, { kind: 'leave', target: 'b1', backMs: 500 }],
       [copiedMs, copy],
       [cutMs, ...cut('a', 'b')],
-      [cutMs + 100, ...again],
+      [cutMs + 100, ...replacement],
     ],
     untilMs: cutMs + 12_000,
     isLeftUnrepaired: true,

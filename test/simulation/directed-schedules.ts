@@ -141,7 +141,7 @@ export const oldVotesUntilInstalled: DirectedSchedule = (seed) =>
   })
 
 /** Said of a node that is off but not fenced; it boots before anyone would fence it, and is cut off later. */
-export const statementKept: DirectedSchedule = (seed) =>
+export const retainedStatement: DirectedSchedule = (seed) =>
   scheduleOf(seed, {
     options: { rebootMs: [200, 300] },
     planned: [

@@ -22,7 +22,7 @@ import {
   registerWentBack,
   rememberedFromBefore,
   slowReader,
-  statementKept,
+  retainedStatement,
 } from './directed-schedules.ts'
 import { datastoreMutations } from './datastore-mutations.ts'
 import { runtimeMutations } from './runtime-mutations.ts'
@@ -199,7 +199,7 @@ export const directed: readonly DirectedMutation[] = [
       edit('consensus/protocol/proof.ts#isOfStandingFence', "&& member.standing === 'fenced' && member.lastFence === epoch)", ')'),
     ],
     caughtBy: 'P1 single writer',
-    schedule: statementKept,
+    schedule: retainedStatement,
   },
   {
     name: 'a rolled-back register is trusted',

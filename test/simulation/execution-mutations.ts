@@ -47,7 +47,7 @@ export const mutationsOfDeeds: readonly Mutation[] = [
     name: 'a pod is cleared before the proof of its node or storage',
     edits: [
       edit(
-        'domain/failover/plan/pod-verdict.ts#decideAnew',
+        'domain/failover/plan/pod-verdict.ts#decideWithProof',
         "answer !== 'none-needed' && !answer.isProved",
         "answer === 'none-needed' && pod.isTerminating",
       ),

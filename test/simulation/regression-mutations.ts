@@ -1,15 +1,7 @@
-/** Mutations that a schedule misses which once failed and was kept (remembered.jsonl). */
-import type { Schedule } from '../../src/testbed/sim/schedule/schedule.ts'
 import { edit } from '../support/mutation.ts'
 import { type DirectedMutation, reordered } from './mutant.ts'
 import { rememberedAs } from './remembered.ts'
 import { disklessBetweenReplicas, oldPrimaryOfLastRoom, skippedDuringRestart } from './storage-schedules.ts'
-
-/** A kept schedule with another order of simultaneous events. */
-function anewAs(name: string, seed: number): Schedule {
-  const { options, ...rest } = rememberedAs(name)
-  return { ...rest, options: { ...options, seed } }
-}
 
 /** As it was remembered, and then in other orders. */
 const replayed = (name: string): Pick<DirectedMutation, 'schedule' | 'seeds'> => ({
@@ -56,7 +48,7 @@ export const regressionMutations: readonly DirectedMutation[] = [
     name: 'a diskless node’s report that it left a volume counts only once it votes',
     edits: [edit('domain/drbd/replicas/reports.ts#peerStatements', 'standing !== undefined', 'standing === undefined')],
     caughtBy: 'P7 no stall',
-    schedule: (seed) => anewAs('hostile storage 807404923', seed),
+    ...replayed('hostile storage 807404923'),
     seeds: 40,
   },
   {

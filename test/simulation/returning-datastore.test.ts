@@ -29,9 +29,9 @@ test('no node of a returning room votes until its old datastore instance is rebu
   const waits: number[] = []
   for (let seed = 1; seed <= 12; seed++) {
     const log = await logOf(seed)
-    const madeAnewAt = secondsOf(log, /the datastore on a1 is made anew/)
-    expect(secondsOf(log, /chosen: votes-back/)).toBeGreaterThan(madeAnewAt)
-    waits.push(madeAnewAt - UNFENCED_MS / 1_000)
+    const rebuiltAt = secondsOf(log, /the datastore on a1 is made anew/)
+    expect(secondsOf(log, /chosen: votes-back/)).toBeGreaterThan(rebuiltAt)
+    waits.push(rebuiltAt - UNFENCED_MS / 1_000)
   }
   // Else the votes would not have been back by then anyway.
   expect(Math.max(...waits)).toBeGreaterThan(10)

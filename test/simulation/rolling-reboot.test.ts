@@ -36,14 +36,14 @@ function isAllowed(world: World, node: SimNode): boolean {
 /** @returns the longest stall of a VM whose node was not being rebooted */
 async function rebootAll(world: World, mayGo: (node: SimNode) => boolean): Promise<number> {
   const { timeline } = world
-  let longestMs = 0
+  let maxMs = 0
   const until = async (what: string, isDone: () => boolean, rebooting?: SimNode): Promise<void> => {
     const untilMs = timeline.nowMs + 600_000
     while (!isDone()) {
       if (timeline.nowMs > untilMs) expect.fail(`waited ten minutes until ${what}`)
       await timeline.runUntil(timeline.nowMs + LOOK_EVERY_MS)
       for (const { node, wroteAtMs, sinceMs } of world.copies.filter(isLive))
-        if (node !== rebooting?.index) longestMs = Math.max(longestMs, timeline.nowMs - Math.max(wroteAtMs, sinceMs))
+        if (node !== rebooting?.index) maxMs = Math.max(maxMs, timeline.nowMs - Math.max(wroteAtMs, sinceMs))
     }
   }
   await timeline.runUntil(15_000)
@@ -54,7 +54,7 @@ async function rebootAll(world: World, mayGo: (node: SimNode) => boolean): Promi
     await until(`${node.name} is down`, () => !node.state, node)
     await until(`${node.name} is up`, () => node.state !== undefined, node)
   }
-  return longestMs
+  return maxMs
 }
 
 test.each([1, 2, 3, 4, 5])(

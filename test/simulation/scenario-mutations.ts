@@ -152,7 +152,7 @@ export const scenarioMutations: readonly ScenarioMutation[] = [
   },
   {
     name: 'a restarted voter forgets the watchdogs of lost nodes',
-    edits: [edit('consensus/protocol/lost-watchdogs.ts#savedWatchdog', 'kept?.watchdogMs', 'undefined')],
+    edits: [edit('consensus/protocol/lost-watchdogs.ts#savedWatchdog', 'saved?.watchdogMs', 'undefined')],
     scenario: 'survivors-restart-before-the-proof',
     isFreezeMode: false,
   },

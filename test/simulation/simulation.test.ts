@@ -15,10 +15,10 @@ describe('a simulated schedule', () => {
   it.each([1, 4, 13, 154, 1004, 2813])('gives the same log when seed %i is run twice', async (seed) => {
     for (const profile of ['hostile', 'ordinary'] as const) {
       const once = await runSchedule(generate(seed, profile), true)
-      const again = await runSchedule(generate(seed, profile), true)
+      const second = await runSchedule(generate(seed, profile), true)
       expect(once.log.length).toBeGreaterThan(10)
-      expect(again.log).toEqual(once.log)
-      expect(again.violations).toEqual(once.violations)
+      expect(second.log).toEqual(once.log)
+      expect(second.violations).toEqual(once.violations)
     }
   })
 

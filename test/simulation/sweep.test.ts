@@ -42,9 +42,9 @@ describe('npm run simulate', () => {
     expect(one?.total.seeds).toBe(60)
     expect(partsIn('two')).toEqual([one])
     expect(partsIn('goes')).toEqual([one])
-    const again = await simulate('--seeds', '60', '--resume', join(folder, 'goes'))
-    expect(again.stdout).toContain('has 60 schedules of this part already')
-    expect(again.stdout).toMatch(/an exception applied.*\n +\d+ {2}P\d: /)
+    const second = await simulate('--seeds', '60', '--resume', join(folder, 'goes'))
+    expect(second.stdout).toContain('has 60 schedules of this part already')
+    expect(second.stdout).toMatch(/an exception applied.*\n +\d+ {2}P\d: /)
     expect((await simulate('--report', join(folder, 'goes'))).stdout).toMatch(/\| 60 hostile from seed 1 \|/)
   })
 

@@ -14,7 +14,7 @@ export interface Page {
   /** The value of an expression in the page; a JSON value. */
   readonly evaluate: (expression: string) => Promise<unknown>
   /** PNG, as high as the page is, or so many pixels at most. */
-  readonly screenshot: (mostHeight: number) => Promise<Buffer>
+  readonly screenshot: (maxHeight: number) => Promise<Buffer>
   /** Renders the page in greyscale. */
   readonly withoutColours: () => Promise<void>
   readonly emulate: (how: { readonly width: number; readonly scheme: 'light' | 'dark'; readonly media?: 'print' }) => Promise<void>
@@ -97,8 +97,8 @@ export async function openBrowser(): Promise<Browser> {
           await here('Emulation.setEmulatedMedia', { media, features: [{ name: 'prefers-color-scheme', value: scheme }] })
         },
         withoutColours: async () => void (await here('Emulation.setEmulatedVisionDeficiency', { type: 'achromatopsia' })),
-        screenshot: async (mostHeight) => {
-          await size(Math.min(mostHeight, Number(await evaluate('document.documentElement.scrollHeight'))))
+        screenshot: async (maxHeight) => {
+          await size(Math.min(maxHeight, Number(await evaluate('document.documentElement.scrollHeight'))))
           const { data } = await here('Page.captureScreenshot', { format: 'png' })
           await size(height)
           return Buffer.from(String(data), 'base64')

@@ -49,12 +49,12 @@ const inPod = (more: object) => {
   writeFileSync(file, stringify(configuration))
   return loadConfiguration(file, { NODE_NAME: 'a1', NODE_IP: '10.0.0.1', ROOMFENCE_CONTAINMENT_POD_UID: 'one' })
 }
-const kept = (name: string): string => join(folder, 'state/boot-guard/agent', name)
+const copyOf = (name: string): string => join(folder, 'state/boot-guard/agent', name)
 
 test('the host gets the agent’s configuration with its own paths, and root-only copies of the secrets', async () => {
   await keepHostAgent(inPod({ datastore }), program)
   const own = '/data/roomfence/boot-guard/agent'
-  expect(loadConfiguration(kept('roomfence.yaml'), {})).toMatchObject({
+  expect(loadConfiguration(copyOf('roomfence.yaml'), {})).toMatchObject({
     node: 'a1',
     paths: [{ advertiseHost: '10.0.0.1' }],
     stateDirectory: '/data/roomfence',
@@ -63,19 +63,19 @@ test('the host gets the agent’s configuration with its own paths, and root-onl
     containment: { cgroupRoot: '/sys/fs/cgroup', podUid: '' },
     datastore: { onPromotion: ['sh', '-c', 'echo 1 > /sys/fs/cgroup/system.slice/kine.service/cgroup.kill'] },
   })
-  for (const name of ['key', 'ca.crt', 'token']) expect(readFileSync(kept(name), 'utf8')).toBe(`${name} of the container`)
-  expect(statSync(kept('key')).mode & 0o077).toBe(0)
+  for (const name of ['key', 'ca.crt', 'token']) expect(readFileSync(copyOf(name), 'utf8')).toBe(`${name} of the container`)
+  expect(statSync(copyOf('key')).mode & 0o077).toBe(0)
   writeFileSync(join(folder, 'key'), 'another key')
   await keepHostAgent(inPod({ datastore }), program)
-  expect(readFileSync(kept('key'), 'utf8')).toBe('another key')
+  expect(readFileSync(copyOf('key'), 'utf8')).toBe('another key')
 })
 
 test('no secret stays on a host that needs no host agent', async () => {
   for (const more of [{}, { datastore, isDryRun: true }]) {
     await keepHostAgent(inPod({ datastore }), program)
-    expect([existsSync(kept('key')), await hasHostAgent(join(folder, 'state'))]).toEqual([true, true])
+    expect([existsSync(copyOf('key')), await hasHostAgent(join(folder, 'state'))]).toEqual([true, true])
     await keepHostAgent(inPod(more), program)
-    expect([existsSync(kept('')), await hasHostAgent(join(folder, 'state'))]).toEqual([false, false])
+    expect([existsSync(copyOf('')), await hasHostAgent(join(folder, 'state'))]).toEqual([false, false])
   }
 })
 
@@ -94,8 +94,8 @@ test('no host agent is installed if the boot guard is missing or has another ver
   await keepHostAgent(inPod({ datastore }), program)
   writeFileSync(join(folder, 'newer'), 'a newer program')
   await keepHostAgent(inPod({ datastore }), join(folder, 'newer'))
-  expect([existsSync(kept('')), await hasHostAgent(join(folder, 'state'))]).toEqual([false, false])
+  expect([existsSync(copyOf('')), await hasHostAgent(join(folder, 'state'))]).toEqual([false, false])
   rmSync(join(folder, 'state/boot-guard'), { recursive: true })
   await keepHostAgent(inPod({ datastore }), program)
-  expect(existsSync(kept(''))).toBe(false)
+  expect(existsSync(copyOf(''))).toBe(false)
 })

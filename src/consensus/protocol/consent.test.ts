@@ -118,7 +118,7 @@ const isForgotten =
     world.others.some((other) => world.chosen[fencedIn(world, other.epoch)] === 'consentedFence' && !isProved(world, other, rules))
 
 const isFencedByConsent = ({ chosen }: World): boolean => chosen.includes('consentedFence')
-const runsAgain = ({ leaver }: World): boolean => leaver.hasConsented && leaver.isRunning
+const hasResumed = ({ leaver }: World): boolean => leaver.hasConsented && leaver.isRunning
 
 describe('consent', () => {
   it('never lets a workload run twice, is never lost, and can be withdrawn', () => {
@@ -126,7 +126,7 @@ describe('consent', () => {
       const worlds = explore(rule, isMissed)
       expect(worlds.length).toBeGreaterThan(1_000)
       expect([worlds.some(runsTwice), worlds.some(isForgotten(rule))]).toEqual([false, false])
-      expect([worlds.some(isFencedByConsent), worlds.some(runsAgain)]).toEqual([true, true])
+      expect([worlds.some(isFencedByConsent), worlds.some(hasResumed)]).toEqual([true, true])
     }
   })
 
@@ -147,6 +147,6 @@ describe('consent', () => {
   })
 
   it('a node that consented never runs again without a no-op epoch', () => {
-    expect(explore({ ...rule, mayStay: false }).some(runsAgain)).toBe(false)
+    expect(explore({ ...rule, mayStay: false }).some(hasResumed)).toBe(false)
   })
 })

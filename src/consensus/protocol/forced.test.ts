@@ -206,8 +206,8 @@ describe('a node that boots', () => {
     const made = agent('a1', { boot: 'boot2' })
     made.give({ kind: 'tick' }, 100)
     expect(made.state.durable.bootId).toBe('boot1')
-    const again = agent('a1', { boot: 'boot2', durable: made.state.durable })
-    expect(again.state.process.containment.target).toBe('pause')
+    const second = agent('a1', { boot: 'boot2', durable: made.state.durable })
+    expect(second.state.process.containment.target).toBe('pause')
   })
 })
 

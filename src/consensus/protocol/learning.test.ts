@@ -142,9 +142,9 @@ describe('an epoch is known to be installed', () => {
     made.hear('a1', heartbeat(fence), 100)
     made.state.process.witness.register = { incarnation: 'w0', version: 4, membership: fence, accepted: null }
     made.give({ kind: 'tick' }, 200)
-    const again = (membership: Membership) => agent('a2', { durable: { ...made.state.durable, membership }, nowMs: 50_000 }).state.epoch
-    expect(again(fence)).toMatchObject({ isInstalled: true, installedAtMs: 50_000 })
-    expect(again(nextEpoch(fence, { cause: { kind: 'no-op' } }))).toMatchObject({ isInstalled: false, installedAtMs: Infinity })
+    const second = (membership: Membership) => agent('a2', { durable: { ...made.state.durable, membership }, nowMs: 50_000 }).state.epoch
+    expect(second(fence)).toMatchObject({ isInstalled: true, installedAtMs: 50_000 })
+    expect(second(nextEpoch(fence, { cause: { kind: 'no-op' } }))).toMatchObject({ isInstalled: false, installedAtMs: Infinity })
   })
 
   it('only after this node has saved it', () => {

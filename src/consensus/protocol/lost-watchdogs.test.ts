@@ -32,8 +32,8 @@ it('the watchdogs of fenced nodes survive a voter’s restart', () => {
 
 it('a saved watchdog does not apply to the node’s next fence', () => {
   const made = restarted()
-  const again = fencing(unfencing(fence, 'b1', 'b2'), 'b1', 'b2')
-  made.hear('a2', { kind: 'learn', membership: again }, 7_000)
+  const second = fencing(unfencing(fence, 'b1', 'b2'), 'b1', 'b2')
+  made.hear('a2', { kind: 'learn', membership: second }, 7_000)
   expect(stated(made, 7_100)).toEqual([
     ['b1', undefined],
     ['b2', undefined],

@@ -26,8 +26,8 @@ export function knownWatchdog(state: State, membership: Membership, node: NodeId
 
 /** Valid only for the fence that it was saved with. No majority can have acked a withdrawal since then. */
 function savedWatchdog({ durable }: State, member: Member | undefined): WatchdogStatement {
-  const kept = durable.watchdogs.find(({ node, fence }) => node === member?.node && fence === member.lastFence)
-  return { watchdogMs: kept?.watchdogMs, isOfFormerVotes: kept?.isOfFormerVotes === true, graceMs: kept?.graceMs }
+  const saved = durable.watchdogs.find(({ node, fence }) => node === member?.node && fence === member.lastFence)
+  return { watchdogMs: saved?.watchdogMs, isOfFormerVotes: saved?.isOfFormerVotes === true, graceMs: saved?.graceMs }
 }
 
 /** The watchdogs of all nodes that are fenced in `membership`, which this node is about to learn. */

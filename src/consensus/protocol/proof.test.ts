@@ -287,8 +287,8 @@ describe('an agent that learned a fence from a peer', () => {
     expect(nodeProof(made.state, b1, 60_000).isProved).toBe(true)
     expect(nodeProof(made.state, b2, 8_000)).toMatchObject({ isProved: true, kind: 'human' })
 
-    const again = fencing(unfencing(roomFence, 'b1', 'b2'), 'b1', 'b2')
-    made.hear('a2', { kind: 'learn', membership: again }, 60_000)
+    const second = fencing(unfencing(roomFence, 'b1', 'b2'), 'b1', 'b2')
+    made.hear('a2', { kind: 'learn', membership: second }, 60_000)
     expect(nodeProof(made.state, b1, 61_000).isProved).toBe(false)
     expect(nodeProof(made.state, b2, 61_000).isProved).toBe(false)
     made.hear('b1', heartbeat(roomFence, 1, { killedEpoch: roomFence.epoch }), 61_000)

@@ -9,8 +9,8 @@ export type YesOrNo<Is extends string, Yes = unknown, No = unknown> =
 
 // Shortens a list of names for a message: the first few, and the number of the rest.
 
-export const firstNames = (names: readonly string[], most = 5): string =>
-  `${names.slice(0, most).join(', ')}${names.length > most ? ` and ${names.length - most} more` : ''}`
+export const firstNames = (names: readonly string[], max = 5): string =>
+  `${names.slice(0, max).join(', ')}${names.length > max ? ` and ${names.length - max} more` : ''}`
 
 /** Most sites have the word in the name already. */
 export const roomText = (room: string): string => (/room/i.test(room) ? room : `room ${room}`)

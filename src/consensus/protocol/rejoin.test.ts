@@ -61,8 +61,8 @@ it('the settings for nodes and rooms apply independently', () => {
 it('a new fence of the same node restarts the wait', () => {
   const before = reviewed(survivor(alone), 90_000, { killedAt: () => 9 })
   expect(before).toMatchObject([{ waitsFor: undefined }])
-  const again = survivor(fencing(unfencing(alone, 'b1'), 'b1'))
-  expect(reviewed(again, 90_500, { killedAt: () => 9, before, fromMs: 90_000 })).toMatchObject([{ waitsFor: 'steady', sinceMs: 90_500 }])
+  const second = survivor(fencing(unfencing(alone, 'b1'), 'b1'))
+  expect(reviewed(second, 90_500, { killedAt: () => 9, before, fromMs: 90_000 })).toMatchObject([{ waitsFor: 'steady', sinceMs: 90_500 }])
 })
 
 it('a node does not return during maintenance or while its agent exits', () => {

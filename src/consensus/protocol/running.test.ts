@@ -203,10 +203,10 @@ describe('an un-fenced node', () => {
   it('waits again after the next fence', () => {
     const made = killed()
     acked(made, 200, waitMs + 500, ['a1', 'a2'])
-    const again = fencing(back, 'b1')
-    made.hear('a1', { kind: 'learn', membership: again }, waitMs + 600)
+    const second = fencing(back, 'b1')
+    made.hear('a1', { kind: 'learn', membership: second }, waitMs + 600)
     made.give({ kind: 'contained', level: 'kill', isVerified: true }, waitMs + 700)
-    made.hear('a1', { kind: 'learn', membership: unfencing(again, 'b1') }, waitMs + 800)
+    made.hear('a1', { kind: 'learn', membership: unfencing(second, 'b1') }, waitMs + 800)
     acked(made, waitMs + 900, 2 * waitMs + 700, ['a1', 'a2'])
     expect(hasPermit(made.state, 2 * waitMs + 700)).toBe(false)
     acked(made, 2 * waitMs + 800, 2 * waitMs + 1_200, ['a1', 'a2'])

@@ -7,11 +7,11 @@ import { HostNames } from './peer-addresses.ts'
 test('host names are resolved in the background, one at a time, and keep their last address during a DNS outage', async () => {
   let isDnsAway = false
   let underWay = 0
-  let most = 0
+  let maximum = 0
   const names = new HostNames({
     find: async (host) => {
       underWay += 1
-      most = Math.max(most, underWay)
+      maximum = Math.max(maximum, underWay)
       await new Promise((resolve) => setTimeout(resolve, 5))
       underWay -= 1
       if (isDnsAway) throw new Error('EAI_AGAIN')
@@ -26,7 +26,7 @@ test('host names are resolved in the background, one at a time, and keep their l
   names.follow(['a1.example', 'c1.example'])
   await vi.waitFor(() => expect(underWay).toBe(0))
   expect([names.addressOf('a1.example'), names.addressOf('c1.example')]).toEqual(['10.0.0.1', undefined])
-  expect(most).toBe(1)
+  expect(maximum).toBe(1)
   names.stop()
 })
 

@@ -175,8 +175,8 @@ export function withChanges(
   if (!collected || !isFrom(collected, sender)) return undefined
   if ((collected.changedAt ?? collected.sequence) >= sequence) return reports
   if (collected.sequence !== base || collected.epoch !== epoch || collected.pages.includes(undefined)) return undefined
-  const kept = collected.pages.flatMap((page = []) => page.filter(({ resource }) => entriesFor(changed, resource).length === 0))
-  const entries = [...kept, ...changed]
+  const unchanged = collected.pages.flatMap((page = []) => page.filter(({ resource }) => entriesFor(changed, resource).length === 0))
+  const entries = [...unchanged, ...changed]
   return {
     complete: new Map(reports.complete).set(sender.node, { incarnation: sender.incarnation, epoch, entries, receivedAtMs: nowMs }),
     partial: new Map(reports.partial).set(sender.node, { ...collected, changedAt: sequence }),

@@ -361,9 +361,9 @@ describe.skipIf(parentCgroup === undefined)('containment by cgroup v2', () => {
     const held = spawn('sh', ['-c', `echo $$ > ${container}/cgroup.procs; sleep 600`], { detached: true, stdio: 'ignore' })
     children.push(held)
     await until(() => expect(readFileSync(join(pod, 'cgroup.events'), 'utf8')).toMatch(/populated 1/))
-    const again = containmentOf(mounted, { form: 'cgroup', cgroupRoot: root })
-    expect(await again.pause()).toMatchObject({ isVerified: true, unverified: [] })
-    expect(await again.kill()).toMatchObject({ isVerified: true })
+    const second = containmentOf(mounted, { form: 'cgroup', cgroupRoot: root })
+    expect(await second.pause()).toMatchObject({ isVerified: true, unverified: [] })
+    expect(await second.kill()).toMatchObject({ isVerified: true })
   })
 
   test('is not verified if the kubelet has no cgroup, or the root is not a cgroup', async () => {

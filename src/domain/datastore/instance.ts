@@ -31,7 +31,7 @@ export interface Inspection {
   /** A session of kine lacks the application name of the documented endpoint, which leads through HAProxy. */
   readonly hasDirectKine: boolean
   readonly hasArchive: boolean
-  readonly isWalKept: boolean
+  readonly isWalRetained: boolean
   readonly badSlots: readonly string[]
   /** The start of the oldest WAL segment here, in bytes. */
   readonly oldestPosition: number

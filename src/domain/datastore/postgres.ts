@@ -34,7 +34,7 @@ const INSPECTION_QUERY = `
       and (application_name = 'pg_dump' or xact_start < clock_timestamp() - interval '5 s')) as "longReaders",
     (case when pg_is_in_recovery() then greatest(pg_last_wal_receive_lsn() - pg_last_wal_replay_lsn(), 0) else 0 end)::float8 as "replayLagBytes",
     current_setting('restore_command') <> '' as "hasArchive",
-    ${setting('wal_keep_size')} > 0 or exists (select from pg_replication_slots where slot_type = 'physical' and not temporary) as "isWalKept",
+    ${setting('wal_keep_size')} > 0 or exists (select from pg_replication_slots where slot_type = 'physical' and not temporary) as "isWalRetained",
     array(select slot_name::text from pg_replication_slots where wal_status = 'lost'
       or not active and restart_lsn is not null and ${setting('max_slot_wal_keep_size')} < 0) as "badSlots",
     (select min(${hex(9)} * 2 ^ 32 + ${hex(17)} * ${setting('wal_segment_size')}) from pg_ls_waldir()

@@ -179,7 +179,7 @@ const PRECONDITIONS: readonly Precondition[] = [
     effect: 'risks',
     reason: 'wal_keep_size is 0, so a standby that was away for some minutes cannot follow',
     next: USE_SETTINGS,
-    isUnmet: inspected(({ isWalKept, hasArchive }) => !isWalKept && !hasArchive),
+    isUnmet: inspected(({ isWalRetained, hasArchive }) => !isWalRetained && !hasArchive),
   },
   {
     id: 'slots',

@@ -88,7 +88,7 @@ export type TakeoverStep =
       readonly reason: string
       readonly next: string
       /** The data here is not needed, because the other instance is newer and takes writes. */
-      readonly mayBeMadeAnew?: boolean
+      readonly mayRebuild?: boolean
     }
 
 const act = (action: Action, why: string): TakeoverStep => ({ kind: 'act', action, why, isPermitNeeded: true })
@@ -176,11 +176,11 @@ function closing(facts: TakeoverFacts, isOtherLost: boolean): TakeoverStep {
   if (!isShut(reading, lastAction)) return actAnyway('close', reason)
   if (isOtherLost) return waiting(facts, reason)
   const next = 'rebuild it as a standby: docs/integrations/datastore.md, "Rebuild an instance"'
-  const mayBeMadeAnew = isHeardNow(facts) && heard?.statement.isOpen === true
+  const mayRebuild = isHeardNow(facts) && heard?.statement.isOpen === true
   return {
     kind: 'wait',
     reason,
-    mayBeMadeAnew,
+    mayRebuild,
     next: isSilent ? `start the instance on ${other} first. Only if that instance accepts writes, ${next}` : next,
   }
 }

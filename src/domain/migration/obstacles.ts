@@ -21,8 +21,8 @@ const endings = (labels: object, prefix: string): readonly string[] =>
 function processorLabels({ hasHostModel, launcher }: Guest, source: NodeView | undefined): readonly string[] {
   const [labels, selector] = [source?.labels ?? {}, launcher?.nodeSelector ?? {}]
   const vendor = endings(labels, VENDOR).map((name) => `${VENDOR}${name}`)
-  const kept = Object.keys(selector).filter((key) => key.startsWith(MODEL) || key.startsWith(FEATURE))
-  if (kept.length > 0 || !hasHostModel) return [...vendor, ...kept]
+  const retained = Object.keys(selector).filter((key) => key.startsWith(MODEL) || key.startsWith(FEATURE))
+  if (retained.length > 0 || !hasHostModel) return [...vendor, ...retained]
   return [
     ...vendor,
     ...endings(labels, 'host-model-cpu.node.kubevirt.io/').map((name) => `${MODEL}${name}`),

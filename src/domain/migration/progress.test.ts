@@ -7,8 +7,8 @@ test.each([
   [{ type: 'migrationBlockedByUtilityVolumes', status: 'True' }, 'migrationBlockedByUtilityVolumes'],
   [{ type: 'migrationRejectedByResourceQuota', status: 'True' }, 'a ResourceQuota has no room for its target pod'],
   [{ type: 'migrationBlockedByBackup', status: 'False' }, ''],
-])('a waiting migration shows the reason of %o', (condition, trouble) => {
-  expect(migrationView({ status: { conditions: [condition] } }).trouble).toBe(trouble)
+])('a waiting migration shows the reason of %o', (condition, problem) => {
+  expect(migrationView({ status: { conditions: [condition] } }).problem).toBe(problem)
 })
 
 test.each([

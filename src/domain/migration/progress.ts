@@ -13,13 +13,13 @@ export interface MigrationAttempt {
   readonly uid?: string
   /** Why the API server refused to create one. */
   readonly refusal?: string
-  /** The last trouble that was seen. KubeVirt deletes a target pod that finds no node, and with it the scheduler's message. */
-  readonly trouble?: string
+  /** The last problem that was seen. KubeVirt deletes a target pod that finds no node, and with it the scheduler's message. */
+  readonly problem?: string
 }
 
 export type Progress =
   | { readonly kind: 'start' }
-  | { readonly kind: 'waiting'; readonly text: string; readonly trouble: string }
+  | { readonly kind: 'waiting'; readonly text: string; readonly problem: string }
   | { readonly kind: 'moved' | 'gone' | 'stuck' | 'failed'; readonly text: string }
 
 /** How long a VM may take from one phase of its start to the next. */
@@ -41,9 +41,9 @@ interface Seen {
 export function progressOf(move: Move, attempt: MigrationAttempt, { instance, migrations, wallMs }: Seen): Progress {
   if (instance?.uid !== move.guest.uid) return { kind: 'gone', text: 'it stopped or restarted meanwhile' }
   const active = migrations.find(({ phase }) => phase !== 'Succeeded' && phase !== 'Failed')
-  if (active) return { kind: 'waiting', text: `migration ${active.phase}`, trouble: active.trouble }
+  if (active) return { kind: 'waiting', text: `migration ${active.phase}`, problem: active.problem }
   if (isStuck(instance, wallMs)) return { kind: 'stuck', text: STUCK_TEXT }
-  if (instance.startingSinceMs !== undefined) return { kind: 'waiting', text: 'it is still starting', trouble: '' }
+  if (instance.startingSinceMs !== undefined) return { kind: 'waiting', text: 'it is still starting', problem: '' }
   if (instance.phase !== 'Running') return { kind: 'failed', text: 'KubeVirt does not know whether it runs' }
   if (move.isDestination(instance.nodeName)) return { kind: 'moved', text: 'migrated' }
   if (attempt.refusal !== undefined) return { kind: 'failed', text: `refused: ${attempt.refusal}` }
@@ -51,7 +51,7 @@ export function progressOf(move: Move, attempt: MigrationAttempt, { instance, mi
   const own = migrations.find(({ uid }) => uid === attempt.uid)
   if (!own) return { kind: 'failed', text: 'its migration was cancelled' }
   if (own.phase === 'Succeeded') return { kind: 'failed', text: `KubeVirt moved it to ${instance.nodeName} instead` }
-  const reason = own.trouble || attempt.trouble || `see kubectl -n ${instance.namespace} describe vmim`
+  const reason = own.problem || attempt.problem || `see kubectl -n ${instance.namespace} describe vmim`
   return { kind: 'failed', text: `migration failed: ${reason}` }
 }
 

@@ -14,8 +14,8 @@ const yamlOf = (object: object): string => stringify(object, { version: '1.1', l
 /** Omits what the API server maintains. Labels and annotations stay, because `kubectl apply` would otherwise delete them. */
 function manifestOf({ apiVersion, kind, metadata, status: _status, ...fields }: ApiObject): object {
   const { [LAST_APPLIED]: _lastApplied, ...annotations } = mapAt(metadata, 'annotations')
-  const kept = Object.entries({ labels: mapAt(metadata, 'labels'), annotations }).filter(([, map]) => Object.keys(map).length > 0)
-  return { apiVersion, kind, metadata: { name: metadata.name, ...Object.fromEntries(kept) }, ...fields }
+  const retained = Object.entries({ labels: mapAt(metadata, 'labels'), annotations }).filter(([, map]) => Object.keys(map).length > 0)
+  return { apiVersion, kind, metadata: { name: metadata.name, ...Object.fromEntries(retained) }, ...fields }
 }
 
 export const manifestText = ({ objects }: Plan): string => objects.map(({ wanted }) => yamlOf(manifestOf(wanted))).join('---\n')

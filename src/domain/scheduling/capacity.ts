@@ -220,18 +220,18 @@ function obstructionOf(rivals: Contest['rivals'], free: Contest['free']): (mover
 }
 
 /** The pods that stay in place if those below `level` may be preempted. */
-const keptAt = (level: number, placed: Placed): Placed => new Map([...placed].filter(([pod]) => pod.priority >= level))
+const remainingAt = (level: number, placed: Placed): Placed => new Map([...placed].filter(([pod]) => pod.priority >= level))
 
 /** @returns the contest of a pod that can preempt every pod below `from`, if pods below `level` may be preempted at all. */
 function contestsAt(level: number, { movers, survivors, placed }: Cluster, certain: Contest['certain']): (from: number) => Contest {
   const mayBePreempted = ({ priority }: CountedPod): boolean => priority < level
   const residents = [...placed].filter(([, node]) => survivors.includes(node))
-  const kept = keptAt(level, placed)
-  const left = freeOf(survivors, kept)
+  const remaining = remainingAt(level, placed)
+  const left = freeOf(survivors, remaining)
   const lists = new Map<string, readonly NodeView[]>()
   const rivals = [
     ...movers.map((mover) => {
-      const nodes = reachOf(mover, kept, left)
+      const nodes = reachOf(mover, remaining, left)
       return [mover.pod, cached(lists, nodes.map(({ name }) => name).join(), () => nodes)] as const
     }),
     ...residents.flatMap(([pod]) => (mayBePreempted(pod) && !pod.isStayingBehind ? [[pod, survivors] as const] : [])),
@@ -258,16 +258,16 @@ function contestsAt(level: number, { movers, survivors, placed }: Cluster, certa
  * Kubernetes 1.34 removes the victim but leaves the pod Pending.
  */
 function afterPreemption(mover: Mover, victimsBelow: number, nodes: readonly NodeView[]): Mover | undefined {
-  const isKept = ({ priority }: CountedPod): boolean => priority >= victimsBelow
+  const isRetained = ({ priority }: CountedPod): boolean => priority >= victimsBelow
   const isByNode = ({ spread, isTheirs, domainOf }: Limit): boolean =>
     !spread && !isTheirs && new Set(nodes.map(domainOf)).size === nodes.length
-  const withVictims = mover.limits.filter(({ pods }) => !pods.every(isKept))
+  const withVictims = mover.limits.filter(({ pods }) => !pods.every(isRetained))
   // The scheduler tries a node without all pods of lower priority, and then misses an anchor among them.
   if (mover.anchors.some(({ priority }) => priority < mover.pod.priority)) return undefined
   if (!mover.pod.constraints.mayPreempt || !withVictims.every(isByNode)) return undefined
   return {
     ...mover,
-    limits: mover.limits.map((limit) => (withVictims.includes(limit) ? { ...limit, pods: limit.pods.filter(isKept) } : limit)),
+    limits: mover.limits.map((limit) => (withVictims.includes(limit) ? { ...limit, pods: limit.pods.filter(isRetained) } : limit)),
   }
 }
 
@@ -295,15 +295,15 @@ function certainToFit(cluster: Cluster, level = -Infinity): ReadonlySet<CountedP
   if (doubtful.length === 0) return certain
   const { rivals, free } = contestFrom(-Infinity)
   const isObstructed = obstructionOf(rivals, free)
-  const ceilings = new Map<number, { readonly kept: Placed; readonly left: Contest['free'] }>()
+  const ceilings = new Map<number, { readonly remaining: Placed; readonly left: Contest['free'] }>()
   const preempting = doubtful.filter((mover) => {
-    const { kept, left } = cached(ceilings, mover.pod.priority, () => {
-      const above = keptAt(mover.pod.priority, placed)
-      return { kept: above, left: freeOf(survivors, above) }
+    const { remaining, left } = cached(ceilings, mover.pod.priority, () => {
+      const above = remainingAt(mover.pod.priority, placed)
+      return { remaining: above, left: freeOf(survivors, above) }
     })
-    return reachOf(mover, kept, left).some((node) => isObstructed(mover, node))
+    return reachOf(mover, remaining, left).some((node) => isObstructed(mover, node))
   })
   if (preempting.length === 0) return certain
-  const highest = preempting.reduce((most, { pod }) => Math.max(most, pod.priority), -Infinity)
+  const highest = preempting.reduce((maximum, { pod }) => Math.max(maximum, pod.priority), -Infinity)
   return certainToFit(cluster, highest)
 }

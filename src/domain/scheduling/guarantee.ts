@@ -82,7 +82,7 @@ function attemptsOf(
       if (!group.nodes.has(node)) return 0
       return Math.min(
         1,
-        needs.reduce((most, [resource], index) => Math.max(most, (group.requests[resource] ?? 0) / (bySpare[index]?.[at] ?? 1)), 0),
+        needs.reduce((maximum, [resource], index) => Math.max(maximum, (group.requests[resource] ?? 0) / (bySpare[index]?.[at] ?? 1)), 0),
       )
     }),
   )
@@ -90,7 +90,8 @@ function attemptsOf(
   return weightings(shares, counts, bySpare).map((weights) => {
     const total = weights.reduce((sum, weight) => sum + weight, 0)
     const filled = shares.reduce(
-      (sum, row, index) => sum + (counts[index] ?? 0) * row.reduce((most, share, at) => Math.max(most, share * (weights[at] ?? 0)), 0),
+      (sum, row, index) =>
+        sum + (counts[index] ?? 0) * row.reduce((maximum, share, at) => Math.max(maximum, share * (weights[at] ?? 0)), 0),
       0,
     )
     return { weights: new Map(open.map((node, at) => [node, weights[at] ?? 0])), left: total * MARGIN - filled }
@@ -188,7 +189,9 @@ function filledByLimit({ limit: { pods, domainOf }, slack }: Slack, weights: Wei
   const best = new Map<readonly NodeView[], number>()
   return pods.reduce((sum, pod) => {
     const nodes = pod === own ? undefined : rivals.get(pod)
-    return nodes ? sum + cached(best, nodes, () => nodes.reduce((most, node) => Math.max(most, byDomain.get(domainOf(node)) ?? 0), 0)) : sum
+    return nodes
+      ? sum + cached(best, nodes, () => nodes.reduce((maximum, node) => Math.max(maximum, byDomain.get(domainOf(node)) ?? 0), 0))
+      : sum
   }, 0)
 }
 
@@ -233,8 +236,9 @@ class Search {
   isOneNodeLeft(all: readonly Margin[], rivals: Rivals): boolean {
     if (this.#steps >= MAX_STEPS) return false
     const nodes = [...new Set(all.map(({ node }) => node))]
-    const mostOf = ({ usedBy }: Margin): number => sum(rivals.map(([pod, reach]) => Math.max(0, ...reach.map((one) => usedBy(pod, one)))))
-    const margins = all.filter((margin) => mostOf(margin) > margin.spare)
+    const maxUsageOf = ({ usedBy }: Margin): number =>
+      sum(rivals.map(([pod, reach]) => Math.max(0, ...reach.map((one) => usedBy(pod, one)))))
+    const margins = all.filter((margin) => maxUsageOf(margin) > margin.spare)
     const ofNodes = nodes.map((node) => margins.flatMap((margin, at) => (margin.node === node ? [at] : [])))
     const moves = movesOf(margins, rivals)
     // The most that the rivals from each index on can use of each margin.

@@ -94,7 +94,7 @@ function leftOn(
     !staying.has(pod.uid) &&
     !staying.has(pod.owner?.uid ?? '')
   // Only the volumes of pods that stay may remain attached.
-  const keptVolumes = new Set(
+  const stayingVolumes = new Set(
     pods
       .filter((pod) => !isOld(pod))
       .flatMap((pod) => claimsOf(pod).flatMap((claim) => byClaim.get(`${pod.namespace}/${claim}`) ?? []))
@@ -103,7 +103,7 @@ function leftOn(
   return {
     oldPods: pods.filter(isOld).map((pod) => `pod ${pod.namespace}/${pod.name}`),
     volumeAttachments: attachments
-      .filter((attachment) => attachment.nodeName === node && !keptVolumes.has(attachment.persistentVolume))
+      .filter((attachment) => attachment.nodeName === node && !stayingVolumes.has(attachment.persistentVolume))
       .map((attachment) => `VolumeAttachment ${attachment.name}`),
   }
 }

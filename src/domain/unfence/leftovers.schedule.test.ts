@@ -17,7 +17,7 @@ const membership = unfencing(fencing(first, 'b1', 'b2'), 'b1', 'b2')
 
 /** Taints of a fence that is over, on nodes of which the storage of b1 cannot be opened. */
 function createBed(tainted: ReadonlySet<string>, release: (node: string) => void) {
-  let mostListed = 0
+  let maxListed = 0
   /** Those who wait for the storage of b1. */
   let waiting = 0
   const closing = {
@@ -34,7 +34,7 @@ function createBed(tainted: ReadonlySet<string>, release: (node: string) => void
   const listed = (path: string): readonly object[] => {
     if (path === NETWORK_FENCES) return [newNetworkFence(closing)]
     if (path === NETWORK_FENCE_CLASSES) return [{ metadata: { name: 'rbd' } }]
-    mostListed = tainted.size
+    maxListed = tainted.size
     return [...tainted].map(nodeOf)
   }
   const client = {
@@ -66,7 +66,7 @@ function createBed(tainted: ReadonlySet<string>, release: (node: string) => void
     until(() => {
       atMs += 300_000
       leftovers.review(true)
-      expect(mostListed).toBe(nodes)
+      expect(maxListed).toBe(nodes)
     })
   return { sees, waiting: () => waiting, stop: () => stopping.abort() }
 }

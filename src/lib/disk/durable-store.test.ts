@@ -131,7 +131,7 @@ describe('a durable store', () => {
     const store = await openHere()
     expect(await codeOf(openHere())).toBe('locked')
     await store.close()
-    expect(await codeOf(openHere().then((again) => again.close()))).toBe('none')
+    expect(await codeOf(openHere().then((second) => second.close()))).toBe('none')
   })
 
   test('cannot be locked by a user without write access, such as through an abstract socket', async () => {
@@ -236,9 +236,9 @@ describe('a disk that fails', () => {
       expect(code).toBe('io')
       await store.save({ promised: before + 2 })
       await store.close()
-      const again = await openHere()
-      expect(again.loaded).toMatchObject({ value: { promised: before + 2 } })
-      await again.close()
+      const second = await openHere()
+      expect(second.loaded).toMatchObject({ value: { promised: before + 2 } })
+      await second.close()
     }
   })
 
@@ -248,9 +248,9 @@ describe('a disk that fails', () => {
       const code = await codeOf(store.save({ promised: step }))
       await store.close()
       expect(['no-space', 'none']).toContain(code)
-      const again = await openHere()
-      expect(['empty', 'value']).toContain(again.loaded.kind)
-      await again.close()
+      const second = await openHere()
+      expect(['empty', 'value']).toContain(second.loaded.kind)
+      await second.close()
       rmSync(directory, { recursive: true })
     }
   })

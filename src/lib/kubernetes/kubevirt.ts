@@ -132,7 +132,7 @@ export const migrationView = (object: unknown) => ({
   name: textAt(object, 'spec', 'vmiName'),
   phase: textAt(object, 'status', 'phase') || 'Pending',
   /** Why it failed or does not advance, if KubeVirt says so. */
-  trouble:
+  problem:
     textAt(object, 'status', 'migrationState', 'failureReason') || listAt(object, 'status', 'conditions').flatMap(reasonOf).join('; '),
 })
 

@@ -38,10 +38,10 @@ export function countsText({ counts: { down, starting, off, running }, longestDo
 export const plural = (count: number, one: string, many: string): string => `${count} ${count === 1 ? one : many}`
 
 export function stallsText(stalls: readonly Stall[]): string {
-  const longest = stalls.reduce((most, { seconds }) => Math.max(most, seconds), 0)
+  const maxSeconds = stalls.reduce((maximum, { seconds }) => Math.max(maximum, seconds), 0)
   return stalls.length === 0
     ? ''
-    : `${plural(new Set(stalls.map(fullName)).size, 'other VM', 'other VMs')} stood still for up to ${durationText(Math.max(1, longest))}.`
+    : `${plural(new Set(stalls.map(fullName)).size, 'other VM', 'other VMs')} stood still for up to ${durationText(Math.max(1, maxSeconds))}.`
 }
 
 function incidentText(incident: Incident): string {

@@ -109,9 +109,9 @@ test('the pod network fails only in freeze mode, even before a volume exists', a
 test.each([
   [1, false],
   [2, true],
-])('a group that allows %i of its two replicas in one room is reported: %s', async (most, isReported) => {
+])('a group that allows %i of its two replicas in one room is reported: %s', async (max, isReported) => {
   const recording = recordings[2] as Recording
-  const filter = { place_count: 2, x_replicas_on_different_map: { 'Aux/topology/topology.kubernetes.io/zone': most } }
+  const filter = { place_count: 2, x_replicas_on_different_map: { 'Aux/topology/topology.kubernetes.io/zone': max } }
   const groups = (recording.rest['resource-groups'] as readonly object[]).map((group) => ({ ...group, select_filter: filter }))
   const found = findings(await read({ ...recording, rest: { ...recording.rest, 'resource-groups': groups } }))
   expect(found.some((text) => text.includes('may put all replicas'))).toBe(isReported)

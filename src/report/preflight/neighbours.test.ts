@@ -61,11 +61,11 @@ test('reports the Rook versions that fence by themselves, unless that is disable
 
 test('reports an autoscaler only while it may remove nodes of the rooms', () => {
   const autoscaler = running('registry.k8s.io/autoscaling/cluster-autoscaler:v1.34.0')
-  const kept = { annotations: { 'karpenter.sh/do-not-disrupt': 'true' } }
-  expect(findings({ ...autoscaler, nodes: [node('a1'), node('b1', kept)] })).toMatchObject([
+  const undisrupted = { annotations: { 'karpenter.sh/do-not-disrupt': 'true' } }
+  expect(findings({ ...autoscaler, nodes: [node('a1'), node('b1', undisrupted)] })).toMatchObject([
     { reason: expect.stringContaining('may remove 1 nodes'), next: expect.stringContaining('node a1') },
   ])
-  expect(findings({ ...autoscaler, nodes: [node('a1', kept), node('b1', kept)] })).toEqual([])
+  expect(findings({ ...autoscaler, nodes: [node('a1', undisrupted), node('b1', undisrupted)] })).toEqual([])
 })
 
 test('a VM is evicted after the time of its first matching toleration', () => {

@@ -138,8 +138,8 @@ const placeCountOf = (group: unknown): number => Number(at(group, 'select_filter
 /** Labels such as `Aux/topology/topology.kubernetes.io/zone`. The map limits the replicas for each value, and that may allow all of them. */
 const spreadOf = (group: unknown): readonly string[] => [
   ...texts(listAt(group, 'select_filter', 'replicas_on_different')),
-  ...Object.entries(mapAt(group, 'select_filter', 'x_replicas_on_different_map')).flatMap(([label, most]) =>
-    Number(most) < placeCountOf(group) ? [label] : [],
+  ...Object.entries(mapAt(group, 'select_filter', 'x_replicas_on_different_map')).flatMap(([label, max]) =>
+    Number(max) < placeCountOf(group) ? [label] : [],
   ),
 ]
 

@@ -12,11 +12,11 @@ const node = { apiVersion: 'v1', kind: 'Node', metadata: { name: 'n1' } }
 export async function benchDeadServer(print: (line: string) => void): Promise<void> {
   const server = await startApiServer({ tokens: { secret: { name: 'admin', groups: ['system:masters'] } } })
   const living = new URL(server.url)
-  const longest = new Map<string, number>()
+  const maxByName = new Map<string, number>()
   const time = async (what: string, call: () => Promise<unknown>): Promise<void> => {
     const startedMs = performance.now()
     await call()
-    longest.set(what, Math.max(longest.get(what) ?? 0, performance.now() - startedMs))
+    maxByName.set(what, Math.max(maxByName.get(what) ?? 0, performance.now() - startedMs))
   }
   for (let run = 0; run < RUNS; run += 1) {
     const network = createNetwork()
@@ -39,7 +39,7 @@ export async function benchDeadServer(print: (line: string) => void): Promise<vo
   await server.close()
   for (const line of columns([
     ['the first server is dead', 'at most'],
-    ...[...longest].map(([what, ms]) => [what, `${Math.round(ms)} ms`]),
+    ...[...maxByName].map(([what, ms]) => [what, `${Math.round(ms)} ms`]),
   ]))
     print(line)
 }

@@ -85,8 +85,8 @@ export function table(results: readonly RoundResult[]): readonly string[] {
         running: spread(recoveries.map(({ runningMs }) => runningMs)),
       }
     })
-    const most = Math.max(0, ...ofKind.map(({ running }) => running.count))
-    if (most === 0) return []
+    const maximum = Math.max(0, ...ofKind.map(({ running }) => running.count))
+    if (maximum === 0) return []
     const byRoomfenceMs = ofKind.find(({ round }) => round === 'roomfence')?.running.medianMs
     const rows = ofKind.map(({ round, watchedMs, ordered, running }) => [
       titles[round],
@@ -96,7 +96,7 @@ export function table(results: readonly RoundResult[]): readonly string[] {
       ratio(running.medianMs, watchedMs, byRoomfenceMs),
       `${running.back}/${running.count}`,
     ])
-    return [...columns([[`${kind} (${most})`, ...heading.slice(1)], ...rows]), '']
+    return [...columns([[`${kind} (${maximum})`, ...heading.slice(1)], ...rows]), '']
   })
 }
 

@@ -11,7 +11,7 @@ import { columns } from '../failover/bench-table.ts'
 
 /** Times in seconds, but for the hours. */
 export interface FalseFencesOptions {
-  /** Simulated, of each trouble. */
+  /** Simulated, of each disturbance. */
   readonly hours: number
   /** There is a table for each. */
   readonly permits: readonly number[]
@@ -58,7 +58,7 @@ const eachMinute =
     ).flat()
 
 /** Nothing is broken for long in any of them, and a majority is always in contact. */
-export const troubles = {
+export const disturbances = {
   none: () => [],
   '30 % of all packets lost': loss(0.3),
   '50 % of all packets lost': loss(0.5),
@@ -76,7 +76,7 @@ export const troubles = {
   ]),
 } satisfies Readonly<Record<string, (random: Random, untilMs: number) => readonly Planned[]>>
 
-export type Trouble = keyof typeof troubles
+export type Disturbance = keyof typeof disturbances
 
 export interface Alarms {
   /** Epochs that fence somebody. */
@@ -88,11 +88,11 @@ export interface Alarms {
 }
 
 /** Simulates one cluster, with one seed per hour. */
-export async function alarmsIn(trouble: Trouble, timings: Timings, hours: number): Promise<Alarms> {
+export async function alarmsIn(disturbance: Disturbance, timings: Timings, hours: number): Promise<Alarms> {
   const counts = new Map<string, number>()
   for (let seed = 1; seed <= Math.ceil(hours); seed++) {
     const untilMs = Math.min(1, hours + 1 - seed) * HOUR_MS
-    for (const [what, times] of (await runSchedule(scheduleOf(trouble, timings, seed, untilMs))).counts)
+    for (const [what, times] of (await runSchedule(scheduleOf(disturbance, timings, seed, untilMs))).counts)
       counts.set(what, (counts.get(what) ?? 0) + times)
   }
   const countOf = (what: string): number => counts.get(what) ?? 0
@@ -103,7 +103,7 @@ export async function alarmsIn(trouble: Trouble, timings: Timings, hours: number
   }
 }
 
-const scheduleOf = (trouble: Trouble, timings: Timings, seed: number, untilMs: number): Schedule => ({
+const scheduleOf = (disturbance: Disturbance, timings: Timings, seed: number, untilMs: number): Schedule => ({
   options: {
     seed,
     nodesOfRooms: ROOMS.map(() => NODES_A_ROOM),
@@ -119,7 +119,7 @@ const scheduleOf = (trouble: Trouble, timings: Timings, seed: number, untilMs: n
     brakes: shippedBrakes,
     rejoin: shippedRejoin,
   },
-  planned: troubles[trouble](randomFrom(seed), untilMs),
+  planned: disturbances[disturbance](randomFrom(seed), untilMs),
   strikes: [],
   untilMs,
   finale: undefined,
@@ -137,9 +137,9 @@ export async function benchFalseFences(
     const detect = Math.min(detection, MAX_DETECTION * permit)
     const timings = { ...defaultTimings, permitMs: permit * 1_000, heartbeatMs: heartbeat * 1_000, detectMs: detect * 1_000 }
     const rows: string[][] = []
-    for (const trouble of Object.keys(troubles) as readonly Trouble[]) {
-      const { fences, pauses, vetoes } = await alarmsIn(trouble, timings, hours)
-      rows.push([trouble, ...[fences, pauses, vetoes].map(String)])
+    for (const disturbance of Object.keys(disturbances) as readonly Disturbance[]) {
+      const { fences, pauses, vetoes } = await alarmsIn(disturbance, timings, hours)
+      rows.push([disturbance, ...[fences, pauses, vetoes].map(String)])
     }
     print(`permit ${permit} s, heartbeat ${heartbeat} s, detection ${detect.toFixed(1)} s; six nodes for ${hours} hours:`)
     for (const line of columns([['', 'fences', 'pauses', 'vetoes'], ...rows])) print(line)

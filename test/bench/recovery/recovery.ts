@@ -111,7 +111,7 @@ export async function benchLostNode({ runs }: RecoveryOptions, print: (line: str
 const FEW_RUNS = 20
 
 /** The medians of a few runs, in seconds, by what was lost: the same on each machine. */
-export async function orderedWithin(): Promise<Readonly<Record<string, number>>> {
+export async function medianOrderSeconds(): Promise<Readonly<Record<string, number>>> {
   const ofNodes = Object.entries(single).map(([name, loss]) => [`one node in a room of 20, ${name}`, loss] as const)
   const medians: Record<string, number> = {}
   for (const [name, loss] of [...Object.entries(rooms), ...ofNodes]) {

@@ -10,7 +10,7 @@ import { buildBundle } from '../../../deploy/build.ts'
 import { benchmarkSimulation } from '../../../src/testbed/sim/sweep/benchmark.ts'
 import { imageFlags } from '../../support/image-flags.ts'
 import { columns } from '../failover/bench-table.ts'
-import { orderedWithin } from '../recovery/recovery.ts'
+import { medianOrderSeconds } from '../recovery/recovery.ts'
 import { ratioOfStarts } from './program-run.ts'
 
 const LAST_RELEASE = new URL('last-release.json', import.meta.url)
@@ -53,7 +53,7 @@ export function compare(now: Figures, before: Figures): readonly string[] {
 
 /** @param isRelease keeps these figures as those of the release that is made now */
 export async function benchShort(isRelease: boolean, print: (line: string) => void): Promise<void> {
-  const figures = { ...(await orderedWithin()), ...(await bundleFigures()), ...(await simulatorFigures()) }
+  const figures = { ...(await medianOrderSeconds()), ...(await bundleFigures()), ...(await simulatorFigures()) }
   const last = releaseSchema.parse(JSON.parse(readFileSync(LAST_RELEASE, 'utf8')))
   for (const line of compare(figures, last.figures)) print(line)
   if (!isRelease) return

@@ -10,14 +10,14 @@ import { readKey } from '../../../src/consensus/wire/keys.ts'
 import { encodePacket, type Key, NO_NONCE } from '../../../src/consensus/wire/packet.ts'
 import { epoch, incarnation, type NodeId, nodeId } from '../../../src/consensus/protocol/ids.ts'
 import type { Attack, Victim } from './attacker.ts'
-import { makeTrouble } from './trouble.ts'
+import { injectFaults } from './faults.ts'
 
 export interface SoakOptions {
   readonly minutes: number
   readonly packets: number
-  readonly mostPackets: number
-  /** See makeTrouble. */
-  readonly trouble?: true
+  readonly maxPackets: number
+  /** See injectFaults. */
+  readonly faults?: true
   /** The file that receives the interim results every minute. */
   readonly report: string
   /** How an agent is run, without its arguments. */
@@ -155,7 +155,7 @@ export async function soak(options: SoakOptions, print: (line: string) => void):
     freeze: true,
     isIPv6: false,
     // Heartbeats as on a real network: no program of the demo between two agents. Only that one can lose packets.
-    isDirect: options.trouble !== true,
+    isDirect: options.faults !== true,
     hasShippedTimes: true,
     rejoinAfterMs: 60_000,
     broken: undefined,
@@ -182,7 +182,7 @@ interface Seen {
 async function attack(demo: Demo, options: SoakOptions, print: (line: string) => void): Promise<number> {
   const seen = await watch(demo, options, print)
   const lines = summary(seen, options)
-  const wanted = options.packets * (seen.figures.size - 1) + options.mostPackets
+  const wanted = options.packets * (seen.figures.size - 1) + options.maxPackets
   const wrongs = [
     ...[...seen.figures].flatMap(([node, all]) => complaints(node, all, seen.looks)),
     ...(seen.packetsASecond < wanted * LEAST_SENT ? [`the attack came to ${Math.round(seen.packetsASecond)} packets/s of ${wanted}`] : []),
@@ -198,7 +198,7 @@ async function attack(demo: Demo, options: SoakOptions, print: (line: string) =>
 /** Attacks, and looks at each agent every few seconds, until the time is over or something went wrong. */
 async function watch(
   demo: Demo,
-  { minutes, packets, mostPackets, trouble, report }: SoakOptions,
+  { minutes, packets, maxPackets, faults, report }: SoakOptions,
   print: (line: string) => void,
 ): Promise<Seen> {
   const nodes = [...demo.rooms.nodes]
@@ -207,14 +207,14 @@ async function watch(
   for (const [name, node] of nodes)
     node.onEvent((event) => {
       // An agent that is stopped pets late.
-      if (event.type === 'pettedLate' && trouble !== true) petWaits.set(name, Math.max(petWaits.get(name) ?? 0, event.afterMs))
+      if (event.type === 'pettedLate' && faults !== true) petWaits.set(name, Math.max(petWaits.get(name) ?? 0, event.afterMs))
     })
   const attacker = new Worker(new URL('./attacker.ts', import.meta.url), {
-    workerData: { victims, packetsASecond: packets, maxPacketsASecond: mostPackets } satisfies Attack,
+    workerData: { victims, packetsASecond: packets, maxPacketsASecond: maxPackets } satisfies Attack,
   })
   let sent = 0
   attacker.on('message', (count: number) => (sent = count))
-  const endTrouble = trouble ? await makeTrouble(demo) : undefined
+  const endFaults = faults ? await injectFaults(demo) : undefined
   const watches = setInterval(() => demo.api.faults.dropConnections(), BREAK_WATCHES_MS)
   const figures = new Map<string, Figures[]>(victims.map(({ name }) => [name, []]))
   const startedMs = performance.now()
@@ -236,7 +236,7 @@ async function watch(
   if (wrongs.length > 0) print(`ended after ${(seconds() / 60).toFixed(1)} of ${minutes} min: ${wrongs.join('; ')}`)
   clearInterval(watches)
   const seen = now()
-  await Promise.all([attacker.terminate(), endTrouble?.()])
+  await Promise.all([attacker.terminate(), endFaults?.()])
   return seen
 }
 
@@ -247,10 +247,10 @@ const latest = ({ figures, minutes, packetsASecond }: Seen): object => ({
 })
 
 /** One line for all, and one for each agent. */
-function summary({ figures, minutes, packetsASecond }: Seen, { packets, mostPackets }: SoakOptions): readonly string[] {
+function summary({ figures, minutes, packetsASecond }: Seen, { packets, maxPackets }: SoakOptions): readonly string[] {
   const total = [...figures.values()].reduce((sum, all) => sum + (all.at(-1)?.refused ?? 0), 0)
   return [
-    `${minutes.toFixed(0)} min; ${packets} forged packets/s at each agent and ${mostPackets} at one in turn, ${Math.round(packetsASecond)} in all; ${total} refused`,
+    `${minutes.toFixed(0)} min; ${packets} forged packets/s at each agent and ${maxPackets} at one in turn, ${Math.round(packetsASecond)} in all; ${total} refused`,
     '',
     '| agent | MB at most, first half | second half | least permit left | late | of a core |',
     '|---|---|---|---|---|---|',

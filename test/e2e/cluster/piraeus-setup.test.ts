@@ -77,13 +77,13 @@ describe.skipIf(definitions === undefined)("a site's LinstorCluster", () => {
   }
 
   async function expectComplete(): Promise<void> {
-    const kept = (...values: readonly object[]): unknown => expect.arrayContaining([...values])
+    const containing = (...values: readonly object[]): unknown => expect.arrayContaining([...values])
     expect(await plane.client.get(CLUSTER)).toMatchObject({
       metadata: { labels: { team: 'storage' } },
       spec: {
         ...own,
-        patches: kept(...own.patches),
-        properties: kept(...own.properties, { name: 'DrbdOptions/Resource/quorum', value: 'off' }),
+        patches: containing(...own.patches),
+        properties: containing(...own.properties, { name: 'DrbdOptions/Resource/quorum', value: 'off' }),
         highAvailabilityController: { enabled: false },
       },
     })

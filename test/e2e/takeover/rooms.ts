@@ -162,7 +162,7 @@ const READY = '/readyz?exclude=poststarthook/bootstrap-controller'
 async function startApiServer({ plane, name, kine, client }: RoomsServer): Promise<void> {
   for (let left = 2; ; left--) {
     kine.start()
-    const program = plane.startAgain(name)
+    const program = plane.restart(name)
     const isReady = until(`${name} is ready`, 45_000, async () => (await client.get<string>(READY)) === 'ok', 500)
     if (left === 0) return void (await isReady)
     if (await isReady.catch(() => false)) return
@@ -230,7 +230,7 @@ export async function startRooms(leaderFlags: readonly string[] = []): Promise<R
       await startApiServer({ plane, name: apiServer, kine: started[room], client: clients[room] })
       for (const name of programsOf(room).filter((one) => one !== apiServer)) {
         await plane.program(name).kill()
-        plane.startAgain(name)
+        plane.restart(name)
       }
     }
     const roomOf = (room: RoomName): ControlRoom => ({

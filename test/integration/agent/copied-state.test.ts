@@ -41,9 +41,9 @@ test('two agents of one node are both ignored, and the status gives the remedy',
   const copy = await started(await copyOf(ofB1))
   await until('the copy is taken for the node', 30_000, async () => (await permitOf(copy)) > 0)
 
-  const again = await started(ofB1)
+  const second = await started(ofB1)
   const needs = async (): Promise<string> => JSON.stringify((await a1.status())['operatorNeeds'])
   await until('an operator is called', 60_000, async () => (await needs()).includes('two agents run as b1'))
   expect(await needs()).toContain('switch the copy off; then on b1: rm -r /var/lib/roomfence/protocol')
-  await until('neither has a permit', 30_000, async () => (await permitOf(copy)) <= 0 && (await permitOf(again)) <= 0)
+  await until('neither has a permit', 30_000, async () => (await permitOf(copy)) <= 0 && (await permitOf(second)) <= 0)
 })

@@ -37,9 +37,9 @@ export async function nodesWithBmc({
   for (const file of files) {
     const power = { bmcs: { b1: url }, secretDirectory }
     writeFileSync(file, stringify({ ...(parse(readFileSync(file, 'utf8')) as object), power }))
-    const kept = await openBindings(loadConfiguration(file, {}).stateDirectory, createLog('fatal', 'test'))
-    await kept.keep({ node: 'b1', url, path, uuid, serial: '' })
-    await kept.close()
+    const bindings = await openBindings(loadConfiguration(file, {}).stateDirectory, createLog('fatal', 'test'))
+    await bindings.keep({ node: 'b1', url, path, uuid, serial: '' })
+    await bindings.close()
   }
   const [a1, a2, b1] = await Promise.all(files.map(started))
   if (!a1 || !a2 || !b1) throw new Error('three agents')

@@ -36,7 +36,7 @@ const story = [
 ]
 
 /** What happens between those fences, and is over before it is fenced. */
-const troubles: readonly (WatchedOptions & { readonly from: number; readonly to: number })[] = [
+const faults: readonly (WatchedOptions & { readonly from: number; readonly to: number })[] = [
   { from: 60, to: 180, silentMs: { b2: 9_000 } },
   { from: 900, to: 1_020, silentMs: { b1: 9_000, b2: 9_000 }, hasPermit: false, stating: { isAcked: false } },
 ]
@@ -77,15 +77,15 @@ async function scrapeAt(now: number): Promise<readonly { readonly name: string; 
   showProtection(metrics, standing?.rooms.length ? undefined : protectionOf(new Map([['b', [cad]]]), ''))
   const { known } = healthy({ ...first, members })
   // The other room of a lost one has no room left to fail over to. Otherwise the story has no obstacle.
-  const trouble = troubles.find(({ from, to }) => from <= now && now < to)
-  const overview = trouble ? watched(trouble).overview : overviewOf({ ...known, losses, inventory: inventoryOf({}) }, [])
+  const fault = faults.find(({ from, to }) => from <= now && now < to)
+  const overview = fault ? watched(fault).overview : overviewOf({ ...known, losses, inventory: inventoryOf({}) }, [])
   const verdictOf = (isFenced: boolean) => (isFenced || !standing?.rooms.length ? 'yes' : 'no')
   showOverview(
     metrics,
     { ...overview, roomLosses: overview.roomLosses.map((loss) => ({ ...loss, verdict: verdictOf(loss.isFenced) }) as const) },
     losses,
   )
-  metrics.permitRemaining.set(trouble?.hasPermit === false ? 0 : 4)
+  metrics.permitRemaining.set(fault?.hasPermit === false ? 0 : 4)
   const instance = standing?.epoch === 9 ? 'b1' : 'a1'
   const shown = metrics.registry
     .getMetricsAsArray()

@@ -176,10 +176,10 @@ export function witnessContract(name: string, open: () => Promise<WitnessBed>): 
       await swap(a1, register.version, proposedOf(FIRST, acceptedOf(B_FENCED)))
       const before = (await readAs(a1, FIRST)).register
       await bed.restart()
-      const again = bed.client(readerOf('a1'))
-      expect((await readAs(again, FIRST)).register).toEqual(before)
-      expect((await swap(again, before.version, proposedOf(B_FENCED))).kind).toBe('swapped')
-      expect(await createRegister(again)).toMatchObject({ kind: 'conflict' })
+      const second = bed.client(readerOf('a1'))
+      expect((await readAs(second, FIRST)).register).toEqual(before)
+      expect((await swap(second, before.version, proposedOf(B_FENCED))).kind).toBe('swapped')
+      expect(await createRegister(second)).toMatchObject({ kind: 'conflict' })
     })
 
     test('returns a failure with a reason if it is unreachable, and does not throw', async () => {

@@ -35,8 +35,8 @@ export function deployContract(connect: () => Connection): void {
     })
 
     test('a second apply creates nothing', async () => {
-      const again = await applyManifests(connect(), allManifests())
-      expect(again.filter(({ reply }) => reply.status !== 409).map(nameOf)).toEqual([])
+      const second = await applyManifests(connect(), allManifests())
+      expect(second.filter(({ reply }) => reply.status !== 409).map(nameOf)).toEqual([])
     })
 
     test('fences are served', async () => {

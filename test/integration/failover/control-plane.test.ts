@@ -132,7 +132,7 @@ interface OutageObserved {
     readonly reported: readonly FailoverEvent[]
     readonly left: number
     readonly outcome: string
-    readonly again: ObservedFailover
+    readonly repeated: ObservedFailover
   }
   readonly dropped: { readonly events: readonly FailoverEvent[]; readonly left: number; readonly outcome: string }
   readonly slow: { readonly deletes: readonly ProxiedRequest[]; readonly left: number; readonly outcome: string }
@@ -217,7 +217,7 @@ async function runAway(cluster: Cluster): Promise<OutageObserved['away']> {
   const reported = one.events.filter(isAway)
   await proxy.accept()
   const { outcome } = await cluster.ended(one)
-  return { reported, outcome, left: await countPods(cluster, 'away'), again: one }
+  return { reported, outcome, left: await countPods(cluster, 'away'), repeated: one }
 }
 
 async function runDropped(cluster: Cluster): Promise<OutageObserved['dropped']> {
@@ -551,7 +551,7 @@ describe('an API server that misbehaves', () => {
       250, 500, 1_000, 2_000,
     ])
     expect(away).toMatchObject({ outcome: 'finished', left: 0 })
-    expect((await cluster.fence(away.again.committed.id)).status?.phase).toBe('Finished')
+    expect((await cluster.fence(away.repeated.committed.id)).status?.phase).toBe('Finished')
   })
 
   test('control-plane-dropped-in-the-middle: an outage during the deletes is reported, and the failover continues after it', ({

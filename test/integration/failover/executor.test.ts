@@ -52,8 +52,8 @@ describe('the executor of a fence', () => {
     const finished = statuses.at(-1)
     expect(doubled(await cluster.failedOver({ committed, finished }))).toEqual([])
     faults.rollback(before)
-    const again = cluster.failover({ committed, finished })
-    await cluster.until('it is reported', () => doubled(again).length > 0)
+    const second = cluster.failover({ committed, finished })
+    await cluster.until('it is reported', () => doubled(second).length > 0)
   })
 
   test('reports a missing CRD, changes nothing, and continues once it is installed', async ({ cluster }) => {

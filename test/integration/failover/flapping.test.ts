@@ -90,13 +90,13 @@ async function setup(cluster: Cluster): Promise<Observed> {
   const firstStatus = await statusOf(one)
 
   await cluster.powerOff()
-  const again = await cluster.failedOver()
+  const repeated = await cluster.failedOver()
   await cluster.powerOn()
   await nodesReady(cluster, nodes)
-  const flappingStatus = await statusOf(again)
+  const flappingStatus = await statusOf(repeated)
   // The first node has to wait for hours, the other for no time: so one scenario sees both.
   const hours = { flapWindowMs: 3_600_000, unfenceBackoffMs: 3_600_000, unfenceBackoffMaxMs: 3_600_000 }
-  const tooEarly = await cluster.unfence(again.committed, {
+  const tooEarly = await cluster.unfence(repeated.committed, {
     nodes: [nodeId(first)],
     backoff: hours,
     freshnessMs: 100,
@@ -104,11 +104,11 @@ async function setup(cluster: Cluster): Promise<Observed> {
   })
   const earlyAnswer = await answerOn(first)
   const rejectionEvents = await eventsOf('UnfenceRejected')
-  const inTime = await cluster.unfence(again.committed, { nodes: [nodeId(second)], backoff: { ...hours, unfenceBackoffMs: 1 } })
-  const forced = await cluster.unfence(again.committed, { nodes: [nodeId(first)], backoff: hours, isForced: true, freshnessMs: 100 })
+  const inTime = await cluster.unfence(repeated.committed, { nodes: [nodeId(second)], backoff: { ...hours, unfenceBackoffMs: 1 } })
+  const forced = await cluster.unfence(repeated.committed, { nodes: [nodeId(first)], backoff: hours, isForced: true, freshnessMs: 100 })
   return {
     first: one,
-    second: again,
+    second: repeated,
     whileOff,
     answer,
     withoutKill,
@@ -125,7 +125,7 @@ async function setup(cluster: Cluster): Promise<Observed> {
     flappingEvents: await eventsOf('Flapping'),
     inTime,
     forced,
-    secondStatus: await statusOf(again),
+    secondStatus: await statusOf(repeated),
   }
 }
 

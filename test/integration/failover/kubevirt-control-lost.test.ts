@@ -74,7 +74,7 @@ async function setup(cluster: Cluster): Promise<ControlLost> {
     : []
   const eventWhileHanging = observed.events.map(({ kind }) => kind)
   // What a cluster network does when the endpoint is gone: calls reach the virt-api that lives.
-  control.answerAgain()
+  control.resumeAnswers()
   const result = await cluster.ended(observed)
   await cluster.log.settled()
   return {

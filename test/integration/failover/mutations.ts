@@ -229,9 +229,13 @@ export const mutations: readonly Mutation[] = [
     'kubevirt-not-installed': ['Informer.keepCurrent', "if (ending === 'absent') this.#onListed([])", '', 'the fence ends'],
   }),
   ...inFile('src/domain/failover/plan/pod-verdict.ts', {
-    'finalizers-of-others-stay': ['decideAnew', "other finalizers keep it: ${pod.finalizers.join(', ')}`", 'other finalizers keep it`'],
+    'finalizers-of-others-stay': [
+      'decideWithProof',
+      "other finalizers keep it: ${pod.finalizers.join(', ')}`",
+      'other finalizers keep it`',
+    ],
     'blocked-goes-on-when-fresh': [
-      'decideAnew',
+      'decideWithProof',
       'reason !== undefined',
       'reason !== undefined || pod.isTerminating',
       'unlucky run in room-a',

@@ -211,7 +211,7 @@ describe('an executor that is killed repeatedly', () => {
   }) => {
     const { log, namespace, api } = cluster
     expect(executors.length).toBeGreaterThan(40)
-    const madeAgain = (kind: 'pods' | 'virtualmachineinstances', name: RegExp): number =>
+    const recreated = (kind: 'pods' | 'virtualmachineinstances', name: RegExp): number =>
       new Set(
         log
           .changes(kind)
@@ -219,9 +219,9 @@ describe('an executor that is killed repeatedly', () => {
           .map(({ object }) => object.metadata.uid)
           .filter((uid) => ![...uids.values()].includes(uid)),
       ).size
-    for (const name of [/^always$/, /^manual$/]) expect(madeAgain('virtualmachineinstances', name), String(name)).toBe(1)
+    for (const name of [/^always$/, /^manual$/]) expect(recreated('virtualmachineinstances', name), String(name)).toBe(1)
     for (const name of [/^virt-launcher-/, /^db-0$/, /^stale-0$/, /^batch-/, /^control-/, /^web-/])
-      expect(madeAgain('pods', name), String(name)).toBe(name.source.includes('launcher') ? 2 : 1)
+      expect(recreated('pods', name), String(name)).toBe(name.source.includes('launcher') ? 2 : 1)
     for (const node of cluster.nodesOf()) {
       const { spec } = await api.get<{ spec: { taints: readonly { readonly key: string }[] } }>(`/api/v1/nodes/${node}`)
       for (const key of ['roomfence.io/fenced', 'node.kubernetes.io/out-of-service'])

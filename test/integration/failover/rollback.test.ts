@@ -49,8 +49,8 @@ function realTimeMachine(backend: Backend, controlPlane: ControlPlane): TimeMach
       for (const name of ['kube-apiserver', ...controllers, 'etcd']) await controlPlane.program(name).kill()
       rmSync(data, { recursive: true })
       cpSync(copy, data, { recursive: true })
-      controlPlane.startAgain('etcd')
-      controlPlane.startAgain('kube-apiserver')
+      controlPlane.restart('etcd')
+      controlPlane.restart('kube-apiserver')
       const api = apiClient(backend.access)
       await until('the API server is ready', 60_000, async () => (await api.get<string>('/readyz')) === 'ok')
       // Their old holders are no more.
@@ -59,7 +59,7 @@ function realTimeMachine(backend: Backend, controlPlane: ControlPlane): TimeMach
           if (!isApiError(error, 404)) throw error
         })
       api.close()
-      for (const name of controllers) controlPlane.startAgain(name)
+      for (const name of controllers) controlPlane.restart(name)
     },
   }
 }

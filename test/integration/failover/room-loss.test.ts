@@ -193,9 +193,9 @@ async function setup(cluster: Cluster): Promise<Room> {
         { cause: error },
       )
     })
-  const again = await executedAgain(cluster, started)
+  const second = await reexecuted(cluster, started)
   await cluster.log.settled()
-  return { ...started, uids, status: settled, again }
+  return { ...started, uids, status: settled, second }
 }
 
 /** The held pods that Kubernetes could still evict, because a conflict has delayed our write. */
@@ -216,19 +216,19 @@ async function leftEvictable(cluster: Cluster): Promise<readonly string[]> {
 }
 
 /** Another agent takes the same fence over when there is nothing left to do: it looks, plans, and is stopped. */
-async function executedAgain(cluster: Cluster, { committed, failover, done }: ObservedFailover): Promise<ObservedFailover> {
+async function reexecuted(cluster: Cluster, { committed, failover, done }: ObservedFailover): Promise<ObservedFailover> {
   failover.stop()
   await done
-  const again = cluster.failover({ committed: { ...committed, carriedOutBy: nodeId(cluster.nodesOf(SURVIVING_ROOM)[1] ?? '') } })
+  const second = cluster.failover({ committed: { ...committed, carriedOutBy: nodeId(cluster.nodesOf(SURVIVING_ROOM)[1] ?? '') } })
   await cluster.until(
     'the second agent has written its name',
-    async () => (await cluster.fence(committed.id)).status?.carriedOutBy === again.committed.carriedOutBy,
+    async () => (await cluster.fence(committed.id)).status?.carriedOutBy === second.committed.carriedOutBy,
   )
-  again.failover.poke()
-  await cluster.until('it has planned and reported what is left', () => again.events.some(({ kind }) => kind === 'blocked'))
-  again.failover.stop()
-  await again.done
-  return again
+  second.failover.poke()
+  await cluster.until('it has planned and reported what is left', () => second.events.some(({ kind }) => kind === 'blocked'))
+  second.failover.stop()
+  await second.done
+  return second
 }
 
 interface Room extends ObservedFailover {
@@ -237,7 +237,7 @@ interface Room extends ObservedFailover {
   /** The Fence's final status. */
   readonly status: NonNullable<FenceObject['status']>
   /** The same fence by another agent, when there was nothing left to do. */
-  readonly again: ObservedFailover
+  readonly second: ObservedFailover
 }
 
 interface TaintBody {
@@ -706,8 +706,8 @@ describe('the loss of a whole room', () => {
     // what the schema does not know would have been dropped in silence
     const written = writes.findLast(isStatusWrite)?.body as { status: object } | undefined
     // In a merge patch, null removes a field.
-    const kept = Object.entries(written?.status ?? {}).flatMap(([key, value]) => ((value ?? undefined) === undefined ? [] : [key]))
-    expect(Object.keys(status ?? {})).toEqual(expect.arrayContaining(kept))
+    const stored = Object.entries(written?.status ?? {}).flatMap(([key, value]) => ((value ?? undefined) === undefined ? [] : [key]))
+    expect(Object.keys(status ?? {})).toEqual(expect.arrayContaining(stored))
   })
 
   test('transaction-written-before-acting: the Fence exists before the first taint, and records each VM before its pod is deleted', ({
@@ -728,11 +728,11 @@ describe('the loss of a whole room', () => {
   })
 
   test('transaction-idempotent: a second agent that executes a completed fence changes only its status', ({
-    observed: { again, committed },
+    observed: { second, committed },
   }) => {
-    expect(again.committed.id).toBe(committed.id)
-    expect(again.events).toContainEqual(expect.objectContaining({ kind: 'fence-recorded', isResumed: true }))
-    expect(again.writes.length).toBeGreaterThan(0)
-    expect(again.writes.filter((write) => !isStatusWrite(write))).toEqual([])
+    expect(second.committed.id).toBe(committed.id)
+    expect(second.events).toContainEqual(expect.objectContaining({ kind: 'fence-recorded', isResumed: true }))
+    expect(second.writes.length).toBeGreaterThan(0)
+    expect(second.writes.filter((write) => !isStatusWrite(write))).toEqual([])
   })
 })

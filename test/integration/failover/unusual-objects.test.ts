@@ -55,8 +55,8 @@ test('the Fence names the quota that keeps a VM from starting', () => {
 test.each(['ü', '’', '🔌'])('the note of an Event is cut to 1024 bytes between characters (%s)', (character) => {
   const subject = { apiVersion: 'v1', kind: 'Node', name: 'b1', uid: 'b1' }
   const note = { subject, type: 'Normal', reason: 'Test', action: 'Test', note: `x${character.repeat(1024)}` } as const
-  const kept = `x${character.repeat(Math.floor(1023 / Buffer.byteLength(character)))}`
-  expect(eventObject(note, 'default', 'a1', '2026-01-01T00:00:00Z')).toMatchObject({ note: kept })
+  const truncated = `x${character.repeat(Math.floor(1023 / Buffer.byteLength(character)))}`
+  expect(eventObject(note, 'default', 'a1', '2026-01-01T00:00:00Z')).toMatchObject({ note: truncated })
 })
 
 test('the operators Gt and Lt compare numbers', () => {

@@ -29,7 +29,7 @@ interface Observed extends ObservedFailover {
   readonly seen: ReadonlyMap<string, Attachment>
   readonly late: Status
   /** Whether a pod with the kept volume ran elsewhere while it was attached. */
-  readonly hasRunWhileKept: boolean
+  readonly hasRunWhileRetained: boolean
   readonly lateEvents: readonly (AnyObject & { note?: string })[]
   readonly end: Status
   readonly deletedByUs: readonly string[]
@@ -62,14 +62,14 @@ async function setup(cluster: Cluster): Promise<Observed> {
   const attached = await cluster.until('both volumes are attached', async () => {
     const all = await api.list<AnyObject & { spec: { source: { persistentVolumeName?: string } } }>(ATTACHMENTS_PATH)
     const of = (volume: string) => all.find(({ spec }) => spec.source.persistentVolumeName === volume)
-    const kept = of('pv-disk-kept-0')
-    return kept !== undefined && of('pv-shared') !== undefined ? kept : undefined
+    const retained = of('pv-disk-kept-0')
+    return retained !== undefined && of('pv-shared') !== undefined ? retained : undefined
   })
-  const keptPath = `${ATTACHMENTS_PATH}/${attached.metadata.name}`
-  await api.patch(keptPath, { metadata: { finalizers: [...(attached.metadata.finalizers ?? []), KEEPER] } })
+  const retainedPath = `${ATTACHMENTS_PATH}/${attached.metadata.name}`
+  await api.patch(retainedPath, { metadata: { finalizers: [...(attached.metadata.finalizers ?? []), KEEPER] } })
   const release = async (): Promise<void> => {
-    const { metadata } = await api.get(keptPath)
-    await api.patch(keptPath, { metadata: { finalizers: (metadata.finalizers ?? []).filter((name) => name !== KEEPER) } })
+    const { metadata } = await api.get(retainedPath)
+    await api.patch(retainedPath, { metadata: { finalizers: (metadata.finalizers ?? []).filter((name) => name !== KEEPER) } })
   }
   cluster.onEnd(async () => release().catch(() => undefined))
   await cluster.powerOff()
@@ -103,7 +103,7 @@ async function setup(cluster: Cluster): Promise<Observed> {
     const status = await statusNow()
     return /^(?:Waiting|NeedsOperator)$/.test(status.phase) && status.volumeAttachments.length === 1 ? status : undefined
   })
-  const hasRunWhileKept = (await cluster.podsOf('kept', SURVIVING_ROOM)).length > 0
+  const hasRunWhileRetained = (await cluster.podsOf('kept', SURVIVING_ROOM)).length > 0
   const lateEvents = await cluster.until('it is reported', async () => {
     const all = await api.list<AnyObject & { reason?: string; note?: string }>('/apis/events.k8s.io/v1/namespaces/default/events')
     const ours = all.filter(({ reason }) => reason === 'VolumeAttachmentStuck')
@@ -114,7 +114,17 @@ async function setup(cluster: Cluster): Promise<Observed> {
   await cluster.podsRun('kept', SURVIVING_ROOM)
   await cluster.log.settled()
   const deletedByUs = started.writes.filter(({ path }) => path.startsWith(ATTACHMENTS_PATH)).map(({ path }) => path)
-  return { ...started, result, seen, late, hasRunWhileKept: hasRunWhileKept, lateEvents, end: await statusNow(), deletedByUs, asked }
+  return {
+    ...started,
+    result,
+    seen,
+    late,
+    hasRunWhileRetained: hasRunWhileRetained,
+    lateEvents,
+    end: await statusNow(),
+    deletedByUs,
+    asked,
+  }
 }
 
 describe('the volumes of a lost room', () => {
@@ -135,24 +145,24 @@ describe('the volumes of a lost room', () => {
     observed: { late, events, lateEvents, seen },
     cluster,
   }) => {
-    const [kept] = late.volumeAttachments
-    expect(kept).toMatchObject({ claim: `${cluster.namespace}/disk-kept-0`, isLate: true })
-    expect(kept?.reason).toContain(KEEPER)
-    expect(late.stuck.filter((text) => text.includes(kept?.name ?? '?') && text.includes(KEEPER))).toHaveLength(1)
+    const [retained] = late.volumeAttachments
+    expect(retained).toMatchObject({ claim: `${cluster.namespace}/disk-kept-0`, isLate: true })
+    expect(retained?.reason).toContain(KEEPER)
+    expect(late.stuck.filter((text) => text.includes(retained?.name ?? '?') && text.includes(KEEPER))).toHaveLength(1)
     expect(events.filter((event) => event.kind === 'volume-attachment-stuck').map(({ volumeAttachment }) => volumeAttachment)).toEqual([
-      kept?.name,
+      retained?.name,
     ])
-    expect(lateEvents.some(({ note = '' }) => note.includes(kept?.name ?? '?') && note.includes(KEEPER))).toBe(true)
+    expect(lateEvents.some(({ note = '' }) => note.includes(retained?.name ?? '?') && note.includes(KEEPER))).toBe(true)
     expect(seen.get(`${cluster.namespace}/shared`)?.isLate).toBe(false)
   })
 
   test('access-modes-distinguished: only a ReadWriteOnce attachment blocks its new pod', ({
-    observed: { seen, hasRunWhileKept, late },
+    observed: { seen, hasRunWhileRetained, late },
     cluster,
   }) => {
     expect(seen.get(`${cluster.namespace}/disk-kept-0`)).toMatchObject({ accessModes: ['ReadWriteOnce'], blocks: true })
     expect(seen.get(`${cluster.namespace}/shared`)).toMatchObject({ accessModes: ['ReadWriteMany'], blocks: false })
-    expect(hasRunWhileKept).toBe(false)
+    expect(hasRunWhileRetained).toBe(false)
     expect(late.stuck[0]).toMatch(/ReadWriteOnce: no other node can attach the volume/)
   })
 

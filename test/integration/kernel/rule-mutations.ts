@@ -75,7 +75,7 @@ export const ruleMutations = [
     ' && !isBmcDistrusted(state, node)': '',
   }),
   ...caughtBy('src/domain/containment/watchdog.test', 'domain/containment/watchdog.ts', {
-    'refuseUnreliable(device, folder, identity, options)': '',
+    'refuseUnreliable(device, folder, this.identity, this.options)': '',
   }),
   ...caughtBy('src/app/agent/guard/watchdog', 'app/agent/guard/watchdog.ts', { '!isStuck && ': '', ' && !measured?.isSurvived': '' }),
   ...caughtBy('src/app/agent/guard/guard.host', 'app/agent/guard/guard.ts', {

@@ -53,8 +53,8 @@ test('a confirmation is ignored for a node that is alive, is not fenced, or has 
   const alive = survivor('a1')
   alive.made.hear('b1', heartbeat(first), LATER - 100)
   const free = survivor('a1', first)
-  const anew = survivor('a1', fencing(fencing(first, 'b2'), 'b1'))
-  for (const { passing, by } of [alive, free, anew]) {
+  const renewed = survivor('a1', fencing(fencing(first, 'b2'), 'b1'))
+  for (const { passing, by } of [alive, free, renewed]) {
     passing.onMessage(nodeId('a2'), { kind: 'confirmations', deaths })
     expect(by('b1')).toBeUndefined()
   }

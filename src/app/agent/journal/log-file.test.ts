@@ -26,18 +26,18 @@ test('outlives the agent, names whom a line is about, and leaves out what was cu
 })
 
 test('takes a bounded place, and keeps the newest', async () => {
-  const kept = new LogFile(folder, 1)
+  const logFile = new LogFile(folder, 1)
   for (const msg of ['first', 'second', 'third']) {
-    kept.add(`${JSON.stringify({ time: '', msg, filling: 'x'.repeat(600_000) })}\n`)
+    logFile.add(`${JSON.stringify({ time: '', msg, filling: 'x'.repeat(600_000) })}\n`)
     await vi.waitFor(() => expect(isWritten(msg)).toBe(true), 5_000)
   }
   expect(readdirSync(folder).toSorted()).toEqual(['events.log', 'events.log.1'])
-  expect((await kept.read()).map(({ msg }) => msg)).toEqual(['second', 'third'])
+  expect((await logFile.read()).map(({ msg }) => msg)).toEqual(['second', 'third'])
 })
 
 test('has the last line of an agent that ends', async () => {
-  const kept = new LogFile(folder)
-  createLog('info', 'a1', kept.add).fatal('it ends')
-  await kept.flush()
+  const logFile = new LogFile(folder)
+  createLog('info', 'a1', logFile.add).fatal('it ends')
+  await logFile.flush()
   expect(isWritten('it ends')).toBe(true)
 })

@@ -46,9 +46,9 @@ test('one that was cut off is refused, wherever that was, and the line is named'
 
 test('maps, sets and infinite times come back as they were', () => {
   const { state } = agent('a1', { durable: { membership: first } })
-  const again = written(state)
-  expect(again).toContain('"$":"map"')
-  expect(again).toContain('"$":"infinite"')
+  const second = written(state)
+  expect(second).toContain('"$":"map"')
+  expect(second).toContain('"$":"infinite"')
 })
 
 test('a fence is recorded with all that led to it, in its order, also what comes all the time', async () => {

@@ -194,13 +194,13 @@ export class IncidentFollower {
   #keep(fences: readonly Fence[]): void {
     const all = fences.toSorted((a, b) => b.spec.epoch - a.spec.epoch).map((fence) => this.#judged(fence))
     const [newest] = incidentsOf(all.map(fenceSummary), [])
-    const isKept = (one: Followed, index: number): boolean =>
+    const isFollowed = (one: Followed, index: number): boolean =>
       index === 0 ||
       newest?.fences.some(({ epoch }) => epoch === one.fence.spec.epoch) === true ||
       isOpen(one) ||
       (this.#followed.has(one.fence.spec.epoch) && this.#unrecorded(one) !== undefined)
-    const older = all.filter((one, index) => !isKept(one, index) && !one.fence.spec.dryRun)
-    this.#followed = new Map(all.filter(isKept).map((one) => [one.fence.spec.epoch, one]))
+    const older = all.filter((one, index) => !isFollowed(one, index) && !one.fence.spec.dryRun)
+    this.#followed = new Map(all.filter(isFollowed).map((one) => [one.fence.spec.epoch, one]))
     this.#older = older.slice(0, MAX_FENCES).map(fenceSummary)
   }
 

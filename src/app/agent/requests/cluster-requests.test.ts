@@ -81,12 +81,12 @@ test('a confirmation on a Fence becomes the proof once it is accepted, and survi
 
 test('an accepted confirmation proves nothing after the node is un-fenced and fenced again', async () => {
   storePolicies(bed.store)
-  const anew = fencing(unfencing(fencing(first, 'b1', 'b2'), 'b1'), 'b1')
+  const renewed = fencing(unfencing(fencing(first, 'b1', 'b2'), 'b1'), 'b1')
   const at = now()
   await writeFence({ nodes: ['b1', 'b2'], by: 'ada', at })
   const status = { confirmation: { by: 'ada', at, reply: 'Accepted', text: '', repliedBy: 'a2' } }
   await bed.client.patchMerge('/apis/roomfence.io/v1/fences/fence-1/status', { status })
-  const { confirmed, clock } = reader(anew)
+  const { confirmed, clock } = reader(renewed)
   await eventually('it is known', () => confirmed.length > 0)
   const fromMs = clock.nowMs
   await eventually('time has gone by', () => clock.nowMs > fromMs + 20_000)

@@ -139,6 +139,6 @@ test('a repeated maintenance request is accepted, although the node’s replicas
   const { options } = await prepared()
   const { state } = agent('a1', { durable: { membership: nextEpoch(first, maintenanceOf('a2')) } })
   state.epoch.carriedUntilMs = Infinity
-  const again = { kind: 'maintenance', rooms: [], nodes: ['a2'], isOn: true, by: 'ada' } as const
-  expect(handleRequest(again, { ...options, state: () => state })).toMatchObject({ isAccepted: true })
+  const second = { kind: 'maintenance', rooms: [], nodes: ['a2'], isOn: true, by: 'ada' } as const
+  expect(handleRequest(second, { ...options, state: () => state })).toMatchObject({ isAccepted: true })
 })

@@ -77,11 +77,11 @@ const watchdogOf = (fields: Fields): LostWatchdog => ({
 
 /** @throws Error naming the field. */
 export function parseStoredState(value: unknown): StoredState {
-  const kept = fieldsOf(value, 'the state')
-  checkFormat(kept['format'])
-  const own = incarnation(textField(kept, 'incarnation'))
-  if (kept['durable'] === null) return { incarnation: own, durable: undefined }
-  const fields = fieldsOf(kept['durable'], 'durable')
+  const stored = fieldsOf(value, 'the state')
+  checkFormat(stored['format'])
+  const own = incarnation(textField(stored, 'incarnation'))
+  if (stored['durable'] === null) return { incarnation: own, durable: undefined }
+  const fields = fieldsOf(stored['durable'], 'durable')
   const seen = fields['witnessSeen'] === null ? undefined : fieldsOf(fields['witnessSeen'], 'witnessSeen')
   return {
     incarnation: own,

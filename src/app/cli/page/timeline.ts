@@ -100,7 +100,7 @@ function bars(incident: Incident, maxRows: number): Html {
   const rows = all.slice(0, maxRows)
   const endOf = (segments: readonly Segment[], isDown: boolean): number => (isDown ? segments.at(-1)?.from : segments.at(-1)?.to) ?? 0
   // A VM that stays down for hours must not shrink the others to nothing. Its bar ends at the edge.
-  const span = rows.reduce((most, { segments, isDown }) => Math.max(most, (isDown ? 1.25 : 1.08) * endOf(segments, isDown)), 1)
+  const span = rows.reduce((maximum, { segments, isDown }) => Math.max(maximum, (isDown ? 1.25 : 1.08) * endOf(segments, isDown)), 1)
   const x = (seconds: number): number => Math.round((1_000 * Math.min(span, Math.max(0, seconds))) / span) / 10
   const step = TICK_SECONDS.find((one) => span / one <= MAX_TICKS) ?? span
   const ticks = Array.from({ length: Math.floor(span / step) + 1 }, (_, index) => index * step)

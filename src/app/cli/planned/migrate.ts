@@ -48,8 +48,8 @@ async function look(client: KubeClient) {
     client.list(paths.pods, { project: unscheduledOf, labelSelector: 'kubevirt.io=virt-launcher', fieldSelector: 'spec.nodeName=' }),
   ])
   // KubeVirt copies the reason of a failure from the instance to the migration only after that has failed.
-  const troubles = new Map([...targets, ...instances.map(({ lastFailure }) => [lastFailure.migration, lastFailure.reason] as const)])
-  const explained = migrations.map((migration) => ({ ...migration, trouble: migration.trouble || (troubles.get(migration.uid) ?? '') }))
+  const problems = new Map([...targets, ...instances.map(({ lastFailure }) => [lastFailure.migration, lastFailure.reason] as const)])
+  const explained = migrations.map((migration) => ({ ...migration, problem: migration.problem || (problems.get(migration.uid) ?? '') }))
   return { instances: new Map(instances.map((one) => [fullName(one), one])), migrations: Map.groupBy(explained, fullName) }
 }
 
@@ -137,9 +137,9 @@ export class Migrations {
     const instance = instances.get(before.vm)
     const progress = progressOf(one.move, one.attempt, { instance, migrations: migrations.get(before.vm) ?? [], wallMs: Date.now() })
     if (progress.kind === 'start') return this.#start(one)
-    const trouble = progress.kind === 'waiting' ? progress.trouble : ''
-    if (trouble !== '') one.attempt = { ...one.attempt, trouble }
-    const text = trouble === '' ? progress.text : `${progress.text}: ${trouble}`
+    const problem = progress.kind === 'waiting' ? progress.problem : ''
+    if (problem !== '') one.attempt = { ...one.attempt, problem }
+    const text = problem === '' ? progress.text : `${progress.text}: ${problem}`
     this.#update({ ...before, kind: progress.kind, node: instance?.nodeName ?? '', text })
   }
 

@@ -339,7 +339,7 @@ export class Datastore {
       await memory.change({ releasedFence: step.fence })
       log.warn({ fence: step.fence }, 'datastore: the local instance now accepts writes without a standby')
     }
-    if (step.kind === 'wait' && step.mayBeMadeAnew === true && this.#mayAct(false, decidedOn)) rebuild()
+    if (step.kind === 'wait' && step.mayRebuild === true && this.#mayAct(false, decidedOn)) rebuild()
     return false
   }
 

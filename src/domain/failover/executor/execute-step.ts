@@ -196,8 +196,8 @@ export async function checkBoot(client: KubeClient, { node, bootId }: Omit<Taint
 /** `replaced` means that the Node changed meanwhile. */
 export async function putBackInService(client: KubeClient, name: string, call: CallLimits): Promise<StepOutcome> {
   const { resourceVersion, taints } = await readNode(client, name, call)
-  const kept = taints.filter((taint) => !hasTaint([taint], outOfServiceTaint))
-  return unlessReplaced(client.patchMerge(paths.node(name), { metadata: { resourceVersion }, spec: { taints: kept } }, call))
+  const remaining = taints.filter((taint) => !hasTaint([taint], outOfServiceTaint))
+  return unlessReplaced(client.patchMerge(paths.node(name), { metadata: { resourceVersion }, spec: { taints: remaining } }, call))
 }
 
 /** `replaced` means that the node no longer belongs to this fence, or that it kept changing. */

@@ -190,7 +190,7 @@ export function countsOf(outcomes: readonly VmOutcome[]): Readonly<Record<VmStat
 }
 
 export const longestDownSeconds = (outcomes: readonly VmOutcome[]): number =>
-  outcomes.reduce((longest, { downSeconds = 0 }) => Math.max(longest, downSeconds), 0)
+  outcomes.reduce((maximum, { downSeconds = 0 }) => Math.max(maximum, downSeconds), 0)
 
 /** VMs that need attention come first. */
 export const byAttention = (a: VmOutcome, b: VmOutcome): number =>

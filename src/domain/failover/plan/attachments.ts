@@ -21,7 +21,7 @@ export interface Attachments {
 /** Detaching starts when the node is out of service, or the volume is released. Only a single-node volume blocks its new pod meanwhile. */
 export function followAttachments({ snapshot, config, released }: PlanInput, verdicts: readonly PodVerdict[], ageMs: AgeMs): Attachments {
   const byClaim = volumesByClaim(snapshot)
-  const kept = new Set(
+  const retained = new Set(
     verdicts.flatMap(({ kind, isDeferred, pod }) =>
       (kind === 'ready' && !isDeferred) || kind === 'stuck'
         ? []
@@ -32,7 +32,7 @@ export function followAttachments({ snapshot, config, released }: PlanInput, ver
   let isBeforeDeadline = false
   for (const attachment of snapshot.volumeAttachments) {
     const volume = snapshot.volumes.get(attachment.persistentVolume)
-    if (volume !== undefined && kept.has(volume)) continue
+    if (volume !== undefined && retained.has(volume)) continue
     const node = snapshot.nodes.get(attachment.nodeName)
     const inUse = volume === undefined ? '' : inUseName(volume)
     const isReleased = released?.has(releasedVolumeKey(attachment.nodeName, inUse)) === true && !node?.volumesInUse?.includes(inUse)

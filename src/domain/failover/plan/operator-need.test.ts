@@ -40,8 +40,8 @@ test('a blocked workload and a foreign finalizer each need an operator', () => {
     phase: 'NeedsOperator',
     operator: { waitingFor: expect.stringContaining('UpToDate replica of drbd-one'), next: expect.stringContaining('bring b1 back') },
   })
-  const kept = examplePod('kept', { isTerminating: true, deletionGracePeriodSeconds: 0, finalizers: ['example.org/keep'] })
-  expect(afterTenSeconds(exampleInput({ snapshot: { pods: [kept] } })).operator.waitingFor).toContain('example.org/keep')
+  const lingering = examplePod('kept', { isTerminating: true, deletionGracePeriodSeconds: 0, finalizers: ['example.org/keep'] })
+  expect(afterTenSeconds(exampleInput({ snapshot: { pods: [lingering] } })).operator.waitingFor).toContain('example.org/keep')
 })
 
 test('a new instance that KubeVirt cannot start needs an operator', () => {

@@ -189,8 +189,8 @@ describe('a plan', () => {
   })
 
   test('reports foreign finalizers, and does not repeat the delete', () => {
-    const kept = examplePod('kept', { isTerminating: true, deletionGracePeriodSeconds: 0, finalizers: ['example.org/keep'] })
-    const plan = planFailover(exampleInput({ snapshot: { pods: [kept] } }))
+    const lingering = examplePod('kept', { isTerminating: true, deletionGracePeriodSeconds: 0, finalizers: ['example.org/keep'] })
+    const plan = planFailover(exampleInput({ snapshot: { pods: [lingering] } }))
     expect(deleted(plan)).toEqual([])
     expect(plan.status.stuck).toEqual(['pod apps/kept: it is deleted, but other finalizers keep it: example.org/keep'])
     expect(plan.status.phase).not.toBe('Finished')

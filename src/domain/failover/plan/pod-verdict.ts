@@ -31,13 +31,13 @@ const unasked = new WeakMap<ClassifiedPod, PodVerdict>()
 
 export function decidePod(classified: ClassifiedPod, deciding: Deciding): PodVerdict {
   const { proofNeeded, volumes, vmi } = classified
-  if (proofNeeded.kind !== 'none' || volumes.length > 0 || vmi !== undefined) return decideAnew(classified, deciding)
-  const verdict = unasked.get(classified) ?? decideAnew(classified, deciding)
+  if (proofNeeded.kind !== 'none' || volumes.length > 0 || vmi !== undefined) return decideWithProof(classified, deciding)
+  const verdict = unasked.get(classified) ?? decideWithProof(classified, deciding)
   unasked.set(classified, verdict)
   return verdict
 }
 
-function decideAnew(classified: ClassifiedPod, { proofs, dataGate, committed }: Deciding): PodVerdict {
+function decideWithProof(classified: ClassifiedPod, { proofs, dataGate, committed }: Deciding): PodVerdict {
   const { pod, vmi } = classified
   const answer = proofOf(classified, proofs)
   const base = {

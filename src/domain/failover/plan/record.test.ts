@@ -73,17 +73,17 @@ describe('a workload that had settled', () => {
     const before = exampleRecord('one', { state: 'running', newNode: 'a1', startAsked: true })
     const { snapshot, ...input } = exampleInput({ vms: ['one'] })
     const recorded = status({ workloads: [before] })
-    const again = planFailover({ ...input, snapshot: { ...snapshot, recorded } })
-    expect(again.status.workloads).toMatchObject([{ name: 'one', state: 'ordered', newNode: '', startAsked: false }])
-    expect(again.status.phase).toBe('Acting')
+    const second = planFailover({ ...input, snapshot: { ...snapshot, recorded } })
+    expect(second.status.workloads).toMatchObject([{ name: 'one', state: 'ordered', newNode: '', startAsked: false }])
+    expect(second.status.phase).toBe('Acting')
   })
 
   test('forgets its replacement if it reappears', () => {
     const before = exampleRecord('one', { kind: 'VirtualMachineInstance', set: 'set', state: 'running', newNode: 'a1', replacedBy: 'two' })
     const { snapshot, ...input } = exampleInput({ vms: ['one'] })
-    const [again] = planFailover({ ...input, snapshot: { ...snapshot, recorded: status({ workloads: [before] }) } }).status.workloads
-    expect(again).toMatchObject({ state: 'ordered', newNode: '' })
-    expect(again?.replacedBy).toBeUndefined()
+    const [second] = planFailover({ ...input, snapshot: { ...snapshot, recorded: status({ workloads: [before] }) } }).status.workloads
+    expect(second).toMatchObject({ state: 'ordered', newNode: '' })
+    expect(second?.replacedBy).toBeUndefined()
   })
 
   test('stays settled while it has no pod', () => {

@@ -162,8 +162,8 @@ function largePacketFindings(known: AgentFacts): Findings {
 
 /** The proofs assume that no clock is off by more than `clockRateError`. */
 function clockFindings({ state: { timings }, clockRates }: AgentFacts): Findings {
-  const most = (1 + timings.clockRateError) / (1 - timings.clockRateError) - 1
-  const wrong = [...clockRates].filter(([, { share, error }]) => Math.abs(share) - error > most)
+  const maxShare = (1 + timings.clockRateError) / (1 - timings.clockRateError) - 1
+  const wrong = [...clockRates].filter(([, { share, error }]) => Math.abs(share) - error > maxShare)
   return wrong.map(([node, { share }]) =>
     fail(
       `the clock of ${node} runs ${Math.abs(share * 100).toFixed(1)} % ${share > 0 ? 'faster' : 'slower'} than this one: a VM may restart too early`,

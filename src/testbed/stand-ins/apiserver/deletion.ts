@@ -18,8 +18,8 @@ export const timestamp = (epochMs: number): string => new Date(epochMs).toISOStr
 /** Deleted, and nothing holds it any longer: neither finalizers (a namespace has its own) nor a grace period. */
 export function isDone(object: KubeObject): boolean {
   const own = object.kind === 'Namespace' && isJsonObject(object['spec']) ? object['spec']['finalizers'] : undefined
-  const isKept = Boolean(object.metadata.finalizers?.length) || (Array.isArray(own) && own.length > 0)
-  return !isKept && (object.metadata.deletionGracePeriodSeconds ?? 0) === 0
+  const isRetained = Boolean(object.metadata.finalizers?.length) || (Array.isArray(own) && own.length > 0)
+  return !isRetained && (object.metadata.deletionGracePeriodSeconds ?? 0) === 0
 }
 
 export function checkPreconditions(resource: Resource, object: KubeObject, options: RemovalRules): void {

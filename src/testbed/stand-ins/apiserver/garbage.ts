@@ -66,11 +66,11 @@ export function collectGarbage(store: Store): () => void {
       const owners = object.metadata.ownerReferences ?? []
       const { namespace, name, uid } = object.metadata
       if (owners.length > 0 && object.metadata.deletionTimestamp === undefined) {
-        const isKept = owners.some((owner) => {
+        const isRetained = owners.some((owner) => {
           const found = uids.get(owner.uid)?.object.metadata
           return found !== undefined && !(found.deletionTimestamp !== undefined && found.finalizers?.includes('foregroundDeletion'))
         })
-        if (!isKept) attempt(() => store.remove(plural, namespace, name, { uid, propagationPolicy: 'Background' }))
+        if (!isRetained) attempt(() => store.remove(plural, namespace, name, { uid, propagationPolicy: 'Background' }))
       }
     }
     for (const { plural, object } of items) if (object.metadata.deletionTimestamp !== undefined) finish(store, plural, object, items)

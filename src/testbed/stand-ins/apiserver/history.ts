@@ -18,7 +18,7 @@ export interface History {
   forget(version: number): void
 }
 
-const KEPT_CHANGES = 10_000
+const MAX_CHANGES = 10_000
 
 export function createHistory(): History {
   let changes: PastChange[] = []
@@ -27,7 +27,7 @@ export function createHistory(): History {
     record(version, change) {
       changes.push({ ...change, version })
       // Trims in batches, so that not every write pays for it.
-      if (changes.length > KEPT_CHANGES * 1.2) history.compact(changes[changes.length - KEPT_CHANGES]?.version ?? version)
+      if (changes.length > MAX_CHANGES * 1.2) history.compact(changes[changes.length - MAX_CHANGES]?.version ?? version)
     },
     since(plural, version) {
       if (!history.isKnown(version)) throw new StoreError(410, 'Expired', `too old resource version: ${version} (${oldestKnown})`)

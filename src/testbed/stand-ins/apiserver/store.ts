@@ -171,12 +171,12 @@ function create(contents: Contents, plural: string, input: unknown, options: Wri
     generation: _generation,
     deletionTimestamp: _deleted,
     deletionGracePeriodSeconds: _grace,
-    ...kept
+    ...retained
   } = metadata
   const named = {
     ...object,
     metadata: {
-      ...kept,
+      ...retained,
       name,
       ...(namespace === undefined ? {} : { namespace }),
       uid: randomUUID(),
@@ -336,8 +336,8 @@ function merged(resource: Resource, previous: KubeObject, next: KubeObject, subr
     }
   }
   const { status, ...rest } = next
-  const keptStatus = resource.hasStatus ? previous['status'] : status
-  const object = { ...rest, ...(keptStatus === undefined ? {} : { status: keptStatus }), metadata } as KubeObject
+  const storedStatus = resource.hasStatus ? previous['status'] : status
+  const object = { ...rest, ...(storedStatus === undefined ? {} : { status: storedStatus }), metadata } as KubeObject
   if (was.generation === undefined || isSame(generationRelevant(resource, object), generationRelevant(resource, previous))) return object
   return { ...object, metadata: { ...metadata, generation: was.generation + 1 } }
 }

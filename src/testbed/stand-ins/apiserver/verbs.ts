@@ -95,9 +95,9 @@ function objectOf(resource: Resource, target: Target, body: unknown): KubeObject
     throw badRequest('name must be provided')
   }
   const inForm = resource.plural === 'events' && target.group !== '' ? asCoreEvent(body) : body
-  const kept = isJsonObject(resource.schema) ? (conformed(resource.schema, inForm, true) as Record<string, unknown>) : inForm
+  const pruned = isJsonObject(resource.schema) ? (conformed(resource.schema, inForm, true) as Record<string, unknown>) : inForm
   const placed = resource.isNamespaced && target.namespace !== undefined ? { ...metadata, namespace: target.namespace } : metadata
-  return { ...kept, apiVersion: apiVersionOf(resource), kind: resource.kind, metadata: placed } as unknown as KubeObject
+  return { ...pruned, apiVersion: apiVersionOf(resource), kind: resource.kind, metadata: placed } as unknown as KubeObject
 }
 
 /** The stored object, as the group it was asked in shows it. */

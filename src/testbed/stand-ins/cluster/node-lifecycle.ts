@@ -39,11 +39,11 @@ function taint(context: ClusterContext, node: Node): void {
   const current = node.spec.taints ?? []
   const isWanted = ({ key, effect }: Taint) => wanted.some((other) => other.key === key && other.effect === effect)
   const isPresent = ({ key, effect }: Taint) => current.some((other) => other.key === key && other.effect === effect)
-  const kept = current.filter((candidate) => !ownKeys.includes(candidate.key) || isWanted(candidate))
+  const retained = current.filter((candidate) => !ownKeys.includes(candidate.key) || isWanted(candidate))
   const added = wanted.filter((candidate) => !isPresent(candidate))
-  if (kept.length === current.length && added.length === 0) return
+  if (retained.length === current.length && added.length === 0) return
   amend(context.store, 'nodes', locationOf(node), (tainted) => {
-    const taints = [...kept, ...added.map((one) => ({ ...one, timeAdded: timestamp(context) }))]
+    const taints = [...retained, ...added.map((one) => ({ ...one, timeAdded: timestamp(context) }))]
     if (taints.length === 0) delete tainted.spec.taints
     else tainted.spec.taints = taints
   })

@@ -33,12 +33,12 @@ const vmiOf = (phase: VmiPhase, isGoing = false): VirtualMachineInstance =>
 describe('a run strategy', () => {
   const start: Action = { start: true }
   const stop: Action = { stop: true }
-  const again: Action = { stop: true, andStartAgain: true }
+  const restart: Action = { stop: true, andRestart: true }
 
   test.each<[RunStrategy, Action | undefined, Action | undefined, Action | undefined]>([
     // strategy, VMI Failed, VMI Succeeded, VMI object deleted by someone
     ['Always', stop, stop, start],
-    ['RerunOnFailure', again, stop, undefined],
+    ['RerunOnFailure', restart, stop, undefined],
     ['Manual', undefined, undefined, undefined],
     ['Once', undefined, undefined, start],
     ['Halted', stop, stop, undefined],

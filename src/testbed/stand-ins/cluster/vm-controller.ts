@@ -23,7 +23,7 @@ const MAX_BACKOFF_MS = 300_000
 
 const runStrategyOf = (vm: VirtualMachine): RunStrategy => vm.spec.runStrategy ?? (vm.spec.running === true ? 'Always' : 'Halted')
 
-export type Action = { readonly start: true } | { readonly stop: true; readonly andStartAgain?: true }
+export type Action = { readonly start: true } | { readonly stop: true; readonly andRestart?: true }
 
 /** The action that a VM's run strategy requires, if any (vm.go, syncRunStrategy). The caller checks the backoff. */
 export function wantedAction(vm: VirtualMachine, vmi: VirtualMachineInstance | undefined): Action | undefined {
@@ -40,7 +40,7 @@ export function wantedAction(vm: VirtualMachine, vmi: VirtualMachineInstance | u
       // Coming from another strategy it starts; after that only on request, which a failure makes for itself.
       if (vmi === undefined) return isStartAsked || vm.status?.runStrategy !== strategy ? { start: true } : undefined
       if (isGoing || !(isStopAsked || isVmiFinal(vmi))) return undefined
-      return vmi.status?.phase === 'Failed' ? { stop: true, andStartAgain: true } : { stop: true }
+      return vmi.status?.phase === 'Failed' ? { stop: true, andRestart: true } : { stop: true }
     case 'Manual':
       if (vmi === undefined) return isStartAsked ? { start: true } : undefined
       return !isGoing && isStopAsked ? { stop: true } : undefined
@@ -135,7 +135,7 @@ const act = (controller: VmController, vm: VirtualMachine, vmi: VirtualMachineIn
   if ('stop' in action) {
     if (vmi === undefined) return
     controller.store.remove('virtualmachineinstances', vmi.metadata.namespace, vmi.metadata.name, { uid: vmi.metadata.uid })
-    if (action.andStartAgain !== true) return
+    if (action.andRestart !== true) return
     amend(controller.store, 'virtualmachines', locationOf(vm), (asked) => {
       asked.status = { ...asked.status, stateChangeRequests: [{ action: 'Start' }] }
     })

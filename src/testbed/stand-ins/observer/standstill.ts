@@ -18,6 +18,6 @@ export function standstills(
   return [...writes].map(([vm, times]) => {
     const inOrder = [...times.toSorted((one, other) => one - other), toMs]
     const gaps = inOrder.slice(1).map((atMs, index) => ({ vm, ms: atMs - (inOrder[index] ?? atMs), fromMs: inOrder[index] ?? atMs }))
-    return gaps.reduce((longest, gap) => (gap.ms > longest.ms ? gap : longest), { vm, ms: 0, fromMs })
+    return gaps.reduce((max, gap) => (gap.ms > max.ms ? gap : max), { vm, ms: 0, fromMs })
   })
 }

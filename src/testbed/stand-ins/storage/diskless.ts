@@ -163,7 +163,7 @@ function receive(device: Device, answer: Answer): void {
     device.relay = answer
     change(device)
     // DRBD resumes by itself if both replicas are connected, or without freeze mode.
-    if (answer.connection === 'Connected' || !isLocked(device)) void openAgain(device)
+    if (answer.connection === 'Connected' || !isLocked(device)) void reopen(device)
   }
 }
 
@@ -174,7 +174,7 @@ const askToOpen = (device: Device, { command, pid }: Opener): Promise<Extract<An
   })
 
 /** Writes that the previous relay did not answer may be on both disks. */
-async function openAgain(device: Device): Promise<void> {
+async function reopen(device: Device): Promise<void> {
   const [opener] = device.openers
   if (!device.isHeld || opener === undefined || device.relay === undefined) return
   const { refusal } = await askToOpen(device, opener)
@@ -263,7 +263,7 @@ const ioOf = (device: Device): Pick<Resource, 'open' | 'close' | 'write' | 'read
     return undefined
   },
   resumeIo() {
-    if (device.isHeld) void openAgain(device)
+    if (device.isHeld) void reopen(device)
     else send(device.socket, { type: 'resume' })
   },
 })

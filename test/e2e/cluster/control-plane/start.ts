@@ -57,7 +57,7 @@ export interface ControlPlane {
     place: { readonly etcdServers: string; readonly host: string; readonly port: number },
   ): Promise<{ readonly url: string; readonly client: ApiClient }>
   /** Starts a program again, with its old flags, after it was killed. */
-  startAgain(name: string): Program
+  restart(name: string): Program
   /** A token of an existing ServiceAccount, valid for a day. */
   tokenFor(namespace: string, serviceAccount: string): Promise<string>
   /** Writes a kubeconfig with the token and gives its path; `server` when the way there leads through a proxy. */
@@ -299,7 +299,7 @@ const start = async (options: ControlPlaneOptions, programs: (name: string) => s
       await kubevirt?.startController(`virt-controller-${room}`, server)
       return { url: server, client: other }
     },
-    startAgain: (name) => {
+    restart: (name) => {
       const program = starts.get(name)
       if (program === undefined) throw new Error(`no program ${name}; there are ${[...starts.keys()].join(', ')}`)
       return startProgram(program)

@@ -16,7 +16,7 @@ export interface PodProcesses {
   /** `onDeath` is called if the processes exit without a call of `end`. */
   start(kubeletDirectory: string, podUid: string, volumes: readonly PersistentVolume[], onDeath: () => void): void
   /** SIGKILL; then the directory goes unless `keepsDirectory`, as after a power cut. */
-  end(kubeletDirectory: string, podUid: string, isDirectoryKept?: boolean): Promise<void>
+  end(kubeletDirectory: string, podUid: string, keepsDirectory?: boolean): Promise<void>
   state(podUid: string): ProcessState
 }
 

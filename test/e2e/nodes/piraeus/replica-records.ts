@@ -50,8 +50,8 @@ export function openReplicaRecords(disks: readonly SharedDisk[]): ReplicaRecords
       if (other !== undefined) damage.push(`${vm}: record ${number - 1} was acknowledged to ${nodeOf(other)} and to ${nodeOf(uuid)}`)
       acknowledged.set(number - 1, uuid)
     }
-    const run = runs.get(uuid) ?? { vm, node: nodeOf(uuid), firstMs: nowMs, lastMs: nowMs, longestGapMs: 0 }
-    run.longestGapMs = Math.max(run.longestGapMs, nowMs - run.lastMs)
+    const run = runs.get(uuid) ?? { vm, node: nodeOf(uuid), firstMs: nowMs, lastMs: nowMs, maxGapMs: 0 }
+    run.maxGapMs = Math.max(run.maxGapMs, nowMs - run.lastMs)
     run.lastMs = nowMs
     runs.set(uuid, run)
   }

@@ -122,12 +122,12 @@ const shutdown: NodeScenario = {
 export async function stalledBy(lab: Lab, fault: () => Promise<unknown>): Promise<string> {
   const runs = writingRuns(lab)
   assert.equal(runs.length, VMS.length)
-  for (const run of runs) run.longestGapMs = 0
+  for (const run of runs) run.maxGapMs = 0
   lab.print('  the fault')
   await fault()
   const resumedAfterMs = performance.now() + DRBD_NOTICES_MS
   await lab.until('the same guests write again', () => runs.every(({ lastMs }) => lastMs > resumedAfterMs))
-  return `the guests stall for ${runs.map(({ vm, longestGapMs }) => `${inSeconds(longestGapMs)} (${vm})`).join(' and ')}`
+  return `the guests stall for ${runs.map(({ vm, maxGapMs }) => `${inSeconds(maxGapMs)} (${vm})`).join(' and ')}`
 }
 
 const otherRoomLost: NodeScenario = {

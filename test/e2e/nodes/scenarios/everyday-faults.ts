@@ -13,7 +13,7 @@ import { prepareOn } from './steps.ts'
 const OBSERVE_MS = 25_000
 
 /** Causes a fault that may pause the guests, and checks that it did nothing worse. */
-async function pausedAtMost(lab: Lab, fault: () => Promise<unknown>): Promise<string> {
+async function expectOnlyPause(lab: Lab, fault: () => Promise<unknown>): Promise<string> {
   const facts = async () => ({
     boots: await Promise.all(lab.machines.map(bootIdOf)),
     fences: await lab.cluster.kubectl('get', 'fences', '-o=name'),
@@ -42,7 +42,7 @@ export const switchRestart: NodeScenario = {
   name: 'switch-restart',
   run: async (lab) => {
     await prepareOn(lab, 'b1')
-    return pausedAtMost(lab, () => restartSwitches(lab))
+    return expectOnlyPause(lab, () => restartSwitches(lab))
   },
 }
 
@@ -70,7 +70,7 @@ export const switchRestartWithOtherVolume: NodeScenario = {
     await lab.cluster.kubectl('wait', 'pod', '--selector=holder', '--for=condition=Ready', '--timeout=2m')
     // The long grace period counts once a majority has acknowledged it.
     await sleep(5_000)
-    const result = await pausedAtMost(lab, () => restartSwitches(lab))
+    const result = await expectOnlyPause(lab, () => restartSwitches(lab))
     await lab.cluster.kubectl('delete', 'pod/other-b1', 'pvc/other-b1', 'pv/other-b1')
     return result
   },
@@ -81,7 +81,7 @@ export const agentStall: NodeScenario = {
   name: 'agent-stall',
   run: async (lab) => {
     const b1 = await prepareOn(lab, 'b1')
-    return pausedAtMost(lab, () => b1.shell(`pkill -STOP -f ${AGENT_PROCESS}; sleep 15; pkill -CONT -f ${AGENT_PROCESS} || true`))
+    return expectOnlyPause(lab, () => b1.shell(`pkill -STOP -f ${AGENT_PROCESS}; sleep 15; pkill -CONT -f ${AGENT_PROCESS} || true`))
   },
 }
 

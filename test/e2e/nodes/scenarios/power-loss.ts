@@ -39,7 +39,7 @@ async function measure(lab: Lab, lost: Machine, hasLeaders: boolean, isDetected:
     // A new process waits for the Lease to expire, as a standby in the other room does.
     for (const name of hasLeaders ? LEADERS : []) {
       await lab.cluster.program(name).kill()
-      lab.cluster.startAgain(name)
+      lab.cluster.restart(name)
     }
     await Promise.all(
       Object.entries(phases).map(async ([phase, hasEnded]) => {

@@ -43,12 +43,12 @@ export async function undisturbed(lab: Lab, work: () => Promise<unknown>): Promi
   const boots = await Promise.all(lab.machines.map(bootIdOf))
   await lab.until('both guests write', () => writingRuns(lab).length === VMS.length)
   const runs = writingRuns(lab)
-  for (const run of runs) run.longestGapMs = 0
+  for (const run of runs) run.maxGapMs = 0
   await work()
-  const longestMs = Math.max(...runs.map((run) => Math.max(run.longestGapMs, performance.now() - run.lastMs)))
-  assert.ok(longestMs < stretched(5_000), `a guest did not write for ${inSeconds(longestMs)}`)
+  const maxMs = Math.max(...runs.map((run) => Math.max(run.maxGapMs, performance.now() - run.lastMs)))
+  assert.ok(maxMs < stretched(5_000), `a guest did not write for ${inSeconds(maxMs)}`)
   assert.deepEqual(await Promise.all(lab.machines.map(bootIdOf)), boots, 'a node was reset')
-  return `longest gap between records ${inSeconds(longestMs)}`
+  return `longest gap between records ${inSeconds(maxMs)}`
 }
 
 /** Causes the fault, and waits until both guests write on another node. The other room must not be reset. */
@@ -59,10 +59,10 @@ export async function failOver(lab: Lab, lost: Machine, fault: () => unknown): P
   await fault()
   const restarted = () => writingRuns(lab).filter(({ node, firstMs }) => node !== lost.name && firstMs > startedMs)
   await lab.until('both guests write on another node', () => restarted().length === VMS.length)
-  const again = restarted().map(({ vm, firstMs }) => `${inSeconds(firstMs - startedMs)} (${vm})`)
+  const restarts = restarted().map(({ vm, firstMs }) => `${inSeconds(firstMs - startedMs)} (${vm})`)
   const stoppedMs = Math.max(startedMs, ...lab.runs().map(({ node, lastMs }) => (node === lost.name ? lastMs : 0)))
   assert.deepEqual(await Promise.all(survivors.map(bootIdOf)), boots, 'a surviving node was reset')
-  return `last record on ${lost.name} after ${inSeconds(stoppedMs - startedMs)}; the guests write again after ${again.join(' and ')}`
+  return `last record on ${lost.name} after ${inSeconds(stoppedMs - startedMs)}; the guests write again after ${restarts.join(' and ')}`
 }
 
 /** Powers the fenced machines on and un-fences them. No guest may write there meanwhile. */

@@ -8,7 +8,7 @@ export interface GuestRun {
   readonly node: string
   readonly firstMs: number
   lastMs: number
-  longestGapMs: number
+  maxGapMs: number
 }
 
 export interface Records {
@@ -36,8 +36,8 @@ export function openRecords({ vm, file, offsetBytes }: SharedDisk): Records {
     poll: (nowMs) => {
       for (let uuid = writerOf(writers.length + 1); uuid !== undefined; uuid = writerOf(writers.length + 1)) {
         if (runs.has(uuid) && uuid !== writers.at(-1)) damage.push(`${vm}: ${nodeOf(uuid)} wrote again after another copy had started`)
-        const run = runs.get(uuid) ?? { vm, node: nodeOf(uuid), firstMs: nowMs, lastMs: nowMs, longestGapMs: 0 }
-        run.longestGapMs = Math.max(run.longestGapMs, nowMs - run.lastMs)
+        const run = runs.get(uuid) ?? { vm, node: nodeOf(uuid), firstMs: nowMs, lastMs: nowMs, maxGapMs: 0 }
+        run.maxGapMs = Math.max(run.maxGapMs, nowMs - run.lastMs)
         run.lastMs = nowMs
         runs.set(uuid, run)
         writers.push(uuid)

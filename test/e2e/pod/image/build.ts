@@ -9,7 +9,7 @@ import { machineSources } from './machine.ts'
 import { type Buildah, buildahIn, run, type Print } from './run.ts'
 
 /** So many images are kept, the newest: a branch's and that of where it came from. */
-const KEPT = 3
+const MAX_CACHED = 3
 
 const tagOf = (folder: string): string => `localhost/roomfence:${basename(folder)}`
 
@@ -35,7 +35,7 @@ async function prune(buildah: Buildah, cache: string): Promise<void> {
     .filter((name) => /^[0-9a-f]{12}$/.test(name))
     .map((name) => ({ folder: join(cache, name), builtMs: statSync(join(cache, name)).mtimeMs }))
     .toSorted((a, b) => b.builtMs - a.builtMs)
-  for (const { folder } of images.slice(KEPT)) {
+  for (const { folder } of images.slice(MAX_CACHED)) {
     rmSync(folder, { recursive: true, force: true })
     await buildah(['rmi', tagOf(folder)]).catch(() => '')
   }

@@ -53,8 +53,8 @@ export function objectContract(connect: () => Connection): void {
     test('a duplicate name is rejected as AlreadyExists', async () => {
       const name = uniqueName('cm')
       await call(connect(), 'POST', configmaps, { body: configMap({ name }) })
-      const again = await call(connect(), 'POST', configmaps, { body: configMap({ name }) })
-      expect(again.body).toEqual({
+      const repeated = await call(connect(), 'POST', configmaps, { body: configMap({ name }) })
+      expect(repeated.body).toEqual({
         kind: 'Status',
         apiVersion: 'v1',
         metadata: {},
@@ -64,7 +64,7 @@ export function objectContract(connect: () => Connection): void {
         details: { name, kind: 'configmaps' },
         code: 409,
       })
-      expect(again.status).toBe(409)
+      expect(repeated.status).toBe(409)
     })
 
     test('a missing object is NotFound, by its qualified resource', async () => {
@@ -166,11 +166,11 @@ export function objectContract(connect: () => Connection): void {
       const made = await call(connect(), 'POST', `${configmaps}?dryRun=All`, { body: configMap({ name }) })
       expect(made).toMatchObject({ status: 201, body: { metadata: { name } } })
       expect((await call(connect(), 'GET', `${configmaps}/${name}`)).status).toBe(404)
-      const { body: kept } = await call(connect(), 'POST', configmaps, { body: configMap({ name }, { a: '1' }) })
+      const { body: stored } = await call(connect(), 'POST', configmaps, { body: configMap({ name }, { a: '1' }) })
       const changed = await call(connect(), 'PUT', `${configmaps}/${name}?dryRun=All`, { body: configMap({ name }, { a: '2' }) })
       expect(changed).toMatchObject({ status: 200, body: { data: { a: '2' } } })
       expect((await call(connect(), 'DELETE', `${configmaps}/${name}`, { body: { dryRun: ['All'] } })).status).toBe(200)
-      expect((await call(connect(), 'GET', `${configmaps}/${name}`)).body).toEqual(kept)
+      expect((await call(connect(), 'GET', `${configmaps}/${name}`)).body).toEqual(stored)
       expect(failure(await call(connect(), 'POST', `${configmaps}?dryRun=Some`, { body: configMap({ name }) }))).toMatchObject({
         http: 422,
       })

@@ -39,12 +39,12 @@ export function kindContract(connect: () => Connection): void {
       // A controller of a real control plane may have written in between: then the precondition did its work.
       if (first.status === 200) expect(at(first.body, 'spec.taints')).toContainEqual(outOfService)
       else expect(failure(first)).toMatchObject({ http: 409, reason: 'Conflict' })
-      const again = { metadata: { resourceVersion }, spec: { taints: [] } }
-      expect(failure(await call(connect(), 'PATCH', path, { body: again, contentType: STRATEGIC_PATCH }))).toMatchObject({
+      const second = { metadata: { resourceVersion }, spec: { taints: [] } }
+      expect(failure(await call(connect(), 'PATCH', path, { body: second, contentType: STRATEGIC_PATCH }))).toMatchObject({
         http: 409,
         reason: 'Conflict',
       })
-      expect(failure(await call(connect(), 'PATCH', path, { body: again, contentType: MERGE_PATCH }))).toMatchObject({
+      expect(failure(await call(connect(), 'PATCH', path, { body: second, contentType: MERGE_PATCH }))).toMatchObject({
         http: 409,
         reason: 'Conflict',
       })

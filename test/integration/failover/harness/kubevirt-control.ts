@@ -19,7 +19,7 @@ export interface KubeVirtControl {
   /** virt-api accepts calls and answers none: what a stale endpoint of a dead node does. */
   hangApi(): void
   killApi(): Promise<void>
-  answerAgain(): void
+  resumeAnswers(): void
   startApi(): void
 }
 
@@ -53,7 +53,7 @@ function real(cluster: Cluster, holder: () => Promise<string>): Programs {
   }
   cluster.onEnd(async () => {
     if (program('virt-api').isRunning()) signalApi('SIGCONT')
-    else controlPlane.startAgain('virt-api')
+    else controlPlane.restart('virt-api')
     await cluster.until(
       'virt-api answers as ever',
       async () => cluster.api.get('/apis/subresources.kubevirt.io/v1').then(() => true),
@@ -68,13 +68,13 @@ function real(cluster: Cluster, holder: () => Promise<string>): Programs {
     killController: async () => (await leader()).kill(),
     startController: async () => {
       await setHolder(cluster, '')
-      controlPlane.startAgain(USUAL)
+      controlPlane.restart(USUAL)
     },
     hangApi: () => signalApi('SIGSTOP'),
-    answerAgain: () => signalApi('SIGCONT'),
+    resumeAnswers: () => signalApi('SIGCONT'),
     killApi: async () => program('virt-api').kill(),
     startApi: () => {
-      controlPlane.startAgain('virt-api')
+      controlPlane.restart('virt-api')
     },
   }
 }
@@ -145,7 +145,7 @@ function embedded(cluster: Cluster, holder: () => Promise<string>): Programs {
       faults.set({ isHanging: true, appliesTo: isOfVirtApi })
       answers(false)
     },
-    answerAgain: () => {
+    resumeAnswers: () => {
       faults.set()
       answers(true)
     },

@@ -39,13 +39,13 @@ function becomeRunning(vmi: VirtualMachineInstance, podIP: string | undefined, n
   const { uid } = vmi.metadata
   const mac = `52:54:00:${uid.slice(0, 2)}:${uid.slice(2, 4)}:${uid.slice(4, 6)}`
   const address = podIP === undefined ? { ipAddresses: [] } : { ipAddress: podIP, ipAddresses: [podIP] }
-  const kept = (vmi.status.conditions ?? []).filter(({ type }) => ![...CAPABILITIES, 'DataVolumesReady'].includes(type))
+  const retained = (vmi.status.conditions ?? []).filter(({ type }) => ![...CAPABILITIES, 'DataVolumesReady'].includes(type))
   const refusal = vmi.metadata.annotations?.[UNMIGRATABLE_ANNOTATION]
   const verdict =
     refusal === undefined ? ({ status: 'True' } as const) : ({ status: 'False', reason: 'NotMigratable', message: refusal } as const)
   const capable = CAPABILITIES.map((type) => ({ type, ...verdict, lastProbeTime: null, lastTransitionTime: null }))
   Object.assign(vmi.status, {
-    conditions: [...kept, ...capable],
+    conditions: [...retained, ...capable],
     migrationMethod: 'LiveMigration',
     guestOSInfo: {},
     machine: { type: 'pc-q35-rhel9.6.0' },

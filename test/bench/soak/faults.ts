@@ -1,4 +1,4 @@
-/** `npm run bench -- soak --trouble`: packet loss, busy CPUs and stalled agents on the demo's nodes. None of them may cause a fence. */
+/** `npm run bench -- soak --faults`: packet loss, busy CPUs and stalled agents on the demo's nodes. None of them may cause a fence. */
 import { Worker } from 'node:worker_threads'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { DemoNode } from '../../../src/testbed/stand-ins/nodes/node.ts'
@@ -13,7 +13,7 @@ const STILL_EVERY_MS = 10_000
 const STILL_MS = [1_000, 3_000] as const
 
 /** @returns ends it */
-export async function makeTrouble({ network, rooms }: Demo): Promise<() => Promise<void>> {
+export async function injectFaults({ network, rooms }: Demo): Promise<() => Promise<void>> {
   const sites = [...new Set([...rooms.nodes.values()].map(({ room }) => room)), 'witness']
   for (const from of sites) for (const to of sites) network.setLoss(from, to, LOSS_PERCENT, { direction: 'forward' })
   const busy = Array.from({ length: BUSY_THREADS }, () => new Worker(BUSY, { eval: true }))
