@@ -9,7 +9,7 @@ import { apiServersFor } from './context.ts'
 const cluster = { apiServers: { a: 'https://a', b: 'https://b' } }
 const ofRooms = { cluster, datastore: { kind: 'none' } } as const
 
-test('the own room’s is used first, and none of a fenced room while another is left', () => {
+test('the API server in the agent’s room is used first, and one in a fenced room only as a last resort', () => {
   expect(apiServersFor(ofRooms, { room: 'b', membership: undefined })).toEqual(['https://b', 'https://a'])
   expect(apiServersFor(ofRooms, { room: 'b', membership: fencing(first, 'b1') })).toEqual(['https://b', 'https://a'])
   expect(apiServersFor(ofRooms, { room: 'b', membership: fencing(first, 'b1', 'b2') })).toEqual(['https://a'])
@@ -17,7 +17,7 @@ test('the own room’s is used first, and none of a fenced room while another is
   expect(apiServersFor({ ...ofRooms, cluster: { apiServers: {} } }, { room: 'b', membership: first })).toEqual([])
 })
 
-test('none is used beside the datastore of a fenced node, though the rest of its room lives', () => {
+test('no API server is used beside the datastore of a fenced node, although the rest of its room is alive', () => {
   const datastore = {
     kind: 'command',
     instances: { a1: 'rooma', b1: 'roomb' },
@@ -49,7 +49,7 @@ async function startServer(name: string): Promise<string> {
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`
 }
 
-test('a client goes to the first server, to the next one where that is gone, and leaves one that is not wanted any more', async () => {
+test('a client uses the first server, falls back to the next, and leaves a server that is no longer wanted', async () => {
   const [own, other] = [await startServer('own'), await startServer('other')]
   let wanted = [own, other]
   const credentials = { server: 'http://127.0.0.1:1', tls: () => ({}), authorization: async () => undefined }

@@ -26,12 +26,12 @@ const fence = {
   status: { ...emptyFenceStatus, phase: 'Finished', carriedOutBy: 'a1', workloads: [{ ...vm, reason: '' } as VmRecord] },
 } as unknown as Fence
 
-test('an event is a line; its details, with what the line says left out, come with -o wide', () => {
+test('prints one line for each event, and the remaining details with -o wide', () => {
   expect(eventsText([learned], false)).toBe('12:00:05  epoch 7: fence\n')
   expect(eventsText([learned], true)).toBe('12:00:05  epoch 7: fence (votes a1, a2)\n    reason: room b silent\n    b1: node 5.1 s ago\n')
 })
 
-test('a fence is explained by its object and by the log, and by the log alone where no API server answers', () => {
+test('a fence is explained from its object and the log, or from the log alone if no API server answers', () => {
   const text = explanationText({ fence, problem: '', events: [learned] })
   expect(text).toContain('fence-7: Finished')
   expect(text).toContain('    b1: node 5.1 s ago\n')

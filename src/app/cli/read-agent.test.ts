@@ -19,7 +19,7 @@ async function printedAs(output: 'text' | 'json' | 'yaml'): Promise<string> {
   return String(write.mock.lastCall?.[0])
 }
 
-test('control characters in an answer are spelled out, and other text stays', async () => {
+test('control characters in an answer are escaped, and other text is unchanged', async () => {
   expect(await printedAs('text')).toBe('by\tada\\u001b[2J\\u009b31m\\u000d\\u202eZoë\n')
   expect(await printedAs('yaml')).not.toMatch(/(?!\n)\p{Cc}/u)
 })

@@ -25,7 +25,7 @@ function linesOf(membership: typeof first, isWide = false, more: object = {}): r
   return statusText(statusIn(made.state, AT_MS, { ...shell, ...more }), isWide).split('\n')
 }
 
-test('begins with the present, and then lists the nodes', () => {
+test('begins with the current state, and then lists the nodes', () => {
   const lines = linesOf(fencing(first, 'b1', 'b2'))
   expect(lines[0]).toMatch(/^NOW: b is fenced\. .*VMs: 0 running/)
   expect(lines).toContain('NODE  ROOM  STATE             HEARD        DRBD CONNECTED  VERSION')

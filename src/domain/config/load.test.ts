@@ -36,7 +36,7 @@ describe('a configuration', () => {
     expect(configuration.cluster.roomLabel).toBe('topology.kubernetes.io/zone')
   })
 
-  test('is frozen all the way down', () => {
+  test('is frozen with all its descendants', () => {
     const configuration = parseConfiguration(LEAST)
     expect(
       Object.isFrozen(configuration.timings) &&
@@ -61,7 +61,7 @@ describe('a configuration', () => {
     expect(problems(text)[0]).toBe('paths[0].listenHost: ${HOST_IP}; a variable that is set in the environment (HOST_IP is not)')
   })
 
-  test('says all that is wrong at once: path, value seen, what is allowed', () => {
+  test('reports all errors at once, with path, actual value and allowed values', () => {
     const text = `
 node: A1
 paths: [{ name: node, listenHost: 127.0.0.1, listenPort: 70000 }]
@@ -158,7 +158,7 @@ log: { level: loud }
     )
   })
 
-  test('of any text at all is a configuration or a ConfigurationError', () => {
+  test('is either parsed or rejected with a ConfigurationError, whatever its text', () => {
     fc.assert(
       fc.property(
         fc.oneof(

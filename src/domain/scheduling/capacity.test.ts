@@ -32,7 +32,7 @@ const spread = (more: object = {}) => ({
 const port = { containers: [{ ports: [{ hostPort: 80 }] }] }
 const onB1 = { nodeSelectorTerms: [{ matchFields: [{ key: 'metadata.name', operator: 'In', values: ['b1'] }] }] }
 
-test('counts what moves against what is free on the others, without what stays behind', async () => {
+test('compares the moving pods with the free capacity of the other nodes, ignoring pods that stay', async () => {
   const daemon = podOf('daemon', 'b1', 1, {}, { ownerReferences: [{ kind: 'DaemonSet', controller: true }] })
   expect(await count([podOf('moves', 'b1', 2), daemon, podOf('resident', 'a1', 3)])).toMatchObject({
     moving: { cpuMilli: 100, memoryBytes: 2 * GIBI, pods: 1 },
@@ -68,7 +68,7 @@ test('a volume with a node affinity keeps its pod on those nodes', async () => {
   expect(await answers([pod], threeNodes, { persistentvolumes: [volume] })).toEqual(['desk VolumeAffinity'])
 })
 
-test('nodes that are not ready, cordoned, tainted or full of pods take nothing', async () => {
+test('nodes that are not ready, cordoned, tainted or full accept no pods', async () => {
   const unusable = [
     { ready: 'False' },
     { spec: { unschedulable: true } },

@@ -53,7 +53,7 @@ it('without a hook a volume is open, with a note that its data was not checked',
   expect(made.questions).toEqual([])
 })
 
-it("DRBD's own answer comes first", () => {
+it("DRBD's own answer takes precedence", () => {
   const { made, gate } = gateWith([], false)
   expect(gate.check([drbd, array])).toEqual({ isOpen: false, reason: 'no replica is UpToDate' })
   expect(made.questions).toEqual([])

@@ -267,7 +267,7 @@ describe('a disk that fails', () => {
 })
 
 describe('a record', () => {
-  test('with any bit flipped is not sound', () => {
+  test('with any bit flipped is invalid', () => {
     const whole = encodeStateFile(12, { promised: 5, text: 'µ' })
     for (let bit = 0; bit < whole.length * 8; bit++) {
       const flipped = Buffer.from(whole)

@@ -7,7 +7,7 @@ const asking = (memory: string, more: object = {}) => ({ resources: { requests: 
 const GIBI = 2 ** 30
 
 describe('requests of a pod', () => {
-  test('are the sum of its containers, of side-cars too, and the overhead of its runtime class', () => {
+  test('are the sum of its containers, its sidecars and the overhead of its runtime class', () => {
     const spec = {
       containers: [asking('1Gi'), asking('1Gi')],
       initContainers: [asking('1Gi', { restartPolicy: 'Always' })],
@@ -16,21 +16,21 @@ describe('requests of a pod', () => {
     expect(requestsOf({ spec })).toEqual({ cpuMilli: 350, memoryBytes: 3.5 * GIBI })
   })
 
-  test('are those of an init container that needs more than all that runs later', () => {
+  test('are those of an init container that needs more than all later containers together', () => {
     const spec = { containers: [asking('1Gi')], initContainers: [asking('3Gi'), asking('2Gi')] }
     expect(requestsOf({ spec }).memoryBytes).toBe(3 * GIBI)
     const beside = { containers: [asking('1Gi')], initContainers: [asking('1Gi', { restartPolicy: 'Always' }), asking('3Gi')] }
     expect(requestsOf({ spec: beside }).memoryBytes).toBe(4 * GIBI)
   })
 
-  test('given for the pod as a whole stand in for those of its containers', () => {
+  test('that are set for the whole pod replace those of its containers', () => {
     expect(requestsOf({ spec: { containers: [asking('1Gi')], resources: { requests: { memory: '2Gi' } } } })).toEqual({
       cpuMilli: 100,
       memoryBytes: 2 * GIBI,
     })
   })
 
-  test('are nothing where nothing is asked for', () => {
+  test('are zero if nothing is requested', () => {
     expect(requestsOf({ spec: { containers: [{ name: 'main' }] } })).toEqual({ cpuMilli: 0, memoryBytes: 0 })
   })
 })

@@ -11,7 +11,7 @@ const pod = (name: string, labels: object): unknown =>
     }),
   )
 
-test('what pods have in common is kept once, and what they have not stays apart', () => {
+test('values that pods share are stored once, and different values stay separate', () => {
   const { share } = new SharedParts()
   const web = { app: 'web' }
   const [one, other, database] = [pod('web-1', web), pod('web-2', web), pod('db-1', { app: 'db' })].map((object) => podView(object, share))

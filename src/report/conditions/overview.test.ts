@@ -21,7 +21,7 @@ function overviewOf({ shell, ...options }: WatchedOptions = {}) {
   return { answer, text: summary.join(' '), steps, vms: Object.fromEntries(site.vms?.map(({ name, state }) => [name, state]) ?? []) }
 }
 
-test('a healthy site needs nothing', () => {
+test('a healthy site needs no action', () => {
   expect(overviewOf()).toMatchObject({ answer: 'ok', text: expect.stringMatching(/^All rooms run\. VMs: 3 running\. Nothing/) as string })
 })
 
@@ -69,7 +69,7 @@ test('an agent whose watch has failed answers unknown', () => {
   expect(overviewOf({ shell: { inventory: { ...inventory, isOutdated: true } } }).answer).toBe('unknown')
 })
 
-test('a normal failover says how many VMs restart, and nothing of proofs', () => {
+test('a normal failover says how many VMs restart, and does not mention proofs', () => {
   const losses = lossesAfter(lostFence([{ state: 'waiting', reason: 'no storage proof' }], 'Acting'))
   const { answer, text } = overviewOf({ ...fenced, shell: { losses } })
   expect(answer).toBe('wait')
@@ -103,14 +103,14 @@ test('a room that returns is back and not paused, although a VM there is paused 
   expect(alone.text, 'without a majority').toContain('b is paused')
 })
 
-test('a node in quarantine is back, by its own word and by that of the others', () => {
+test('a node in quarantine counts as back, in its own report and in those of the others', () => {
   const back = unfencing(fencing(first, 'a1'), 'a1')
   const membership = { ...back, members: withStanding(back, [nodeId('a1')], 'voting') }
   expect(overviewOf({ membership }).text).toMatch(/^a1 is back/)
   expect(overviewOf({ stating: { isInQuarantine: true } }).text).toMatch(/^a2 is back/)
 })
 
-test('a VM without a VirtualMachine is to be created again', () => {
+test('a VM without a VirtualMachine must be created again', () => {
   const losses = lossesAfter(lostFence([{ state: 'failed' }]))
   const vms = losses.vms.map((vm) => ({ ...vm, reason: { code: 'NoVirtualMachine', message: '' } }))
   expect(overviewOf({ ...fenced, shell: { losses: { ...losses, vms } } }).steps[0]?.next).toMatch(

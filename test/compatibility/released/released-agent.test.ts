@@ -80,7 +80,7 @@ test('with the settings of the first DaemonSet, the agent sees its pods and open
   expect(readFileSync(at('dev/watchdog'))).toHaveLength(0)
 })
 
-test('/status has its first shape, and names the operator of `pause` only after an opt-in', async () => {
+test('/status keeps its original format, and names the operator of `pause` only after an opt-in', async () => {
   const { files, remove } = await threeNodes()
   onTestFinished(remove)
   const [first = '', second = ''] = files

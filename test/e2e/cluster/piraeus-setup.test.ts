@@ -119,7 +119,7 @@ describe.skipIf(definitions === undefined)("a site's LinstorCluster", () => {
     },
   )
 
-  test('takes the patch, unless it has changed since the patch was printed', async () => {
+  test('accepts the patch, unless it has changed since the patch was printed', async () => {
     const patchWith = (patch: string) =>
       kubectl(`patch linstorcluster linstorcluster --type=json -p ${JSON.stringify(JSON.parse(patch)).replaceAll(' ', '\\u0020')}`)
     succeed('create -f -', manifest)

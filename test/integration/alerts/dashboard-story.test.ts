@@ -232,7 +232,7 @@ describe.skipIf(isMissing).each(INTERVALS)('scraped every %i s', (interval) => {
     })
   })
 
-  test('during the maintenance, room a runs in part, and the unprotected VM is named', async () => {
+  test('during the maintenance, room a runs partly, and the unprotected VM is named', async () => {
     expect(await panelsAt(1_205)).toMatchObject({
       Rooms: [{ a: 2, b: 0 }],
       'May it be lost now?': [{ a: 1, b: 1 }],
@@ -252,7 +252,7 @@ describe.skipIf(isMissing).each(INTERVALS)('scraped every %i s', (interval) => {
     expect(panels['Fences']?.[1]).toMatchObject({ 'one fence-3': 2, 'two fence-3': 77 })
   })
 
-  test('a node that is silent, paused or unknown is not green, also while its room runs', async () => {
+  test('a node that is silent, paused or unknown is not green, even while its room runs', async () => {
     const { targets, fieldConfig } = dashboard.panels.find(({ title }) => title === 'Nodes') ?? expect.fail('no panel')
     const looksAt = async (now: number, cluster?: string) => {
       const values = Object.entries(await valuesOf(targets[0]?.expr ?? '', now, cluster))

@@ -34,7 +34,7 @@ test('the result is unknown during an API outage, even on a node without running
   await expect(podsNotBound(bed.client, b1, ['one'], signal)).rejects.toMatchObject({ name: 'KubeError' })
 })
 
-test('a delete that only a later write makes visible is seen', async () => {
+test('a delete is detected even if only a later write reveals it', async () => {
   bed = await createFailoverBed()
   const uid = pod('ghost', 'b1')
   let pending: Promise<void> | undefined

@@ -3,7 +3,7 @@ import { linesAbout } from './explain.ts'
 
 const at = (seconds: number, msg: string, more: object = {}) => ({ time: new Date(seconds * 1_000).toISOString(), msg, ...more })
 
-test('to a fence belongs what led to it and all that has its name, and nothing of another fence', () => {
+test('a fence includes the events that led to it or name it, and none of another fence', () => {
   const lines = [
     at(0, 'a permit long before'),
     at(100, 'a2 vetoes epoch 7'),

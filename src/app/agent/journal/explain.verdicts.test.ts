@@ -19,7 +19,7 @@ function verdicts() {
   return { one, logged }
 }
 
-test('says of a fence who voted for it and when each path was last heard, and of another epoch nothing', () => {
+test('lists the voters and the last contact on each path for a fence, but not for other epochs', () => {
   const { one } = verdicts()
   const fence = fencing(first, 'b1')
   one.onMessage(nodeId('a2'), { kind: 'accepted', ballot: ballot(1), epoch: fence.epoch })
@@ -31,7 +31,7 @@ test('says of a fence who voted for it and when each path was last heard, and of
   expect(one.about(first, first)).toBeUndefined()
 })
 
-test('keeps who vetoed what and when', () => {
+test('records who vetoed what and when', () => {
   const { one, logged } = verdicts()
   const { epoch } = fencing(first, 'b1')
   one.onMessage(nodeId('b2'), { kind: 'refusal', ballot: ballot(1), epoch, reason: { code: 'veto', text: 'b1 was heard' } })

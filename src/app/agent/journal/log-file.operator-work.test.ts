@@ -10,7 +10,7 @@ const maintaining = (...nodes: readonly string[]) => ({
   members: first.members.map((member) => (nodes.includes(member.node) ? { ...member, isInMaintenance: true as const } : member)),
 })
 
-test('says who works on which nodes since when, also from before the agent began', () => {
+test('says who has been working on which nodes and since when, even from before the agent started', () => {
   const work = new OperatorWork([
     { time: 'monday', msg: 'epoch 3: maintenance', epoch: 3, cause: maintenance(true, b1, b2) },
     { time: 'tuesday', msg: 'epoch 4: maintenance', epoch: 4, cause: maintenance(false, b2) },
@@ -35,7 +35,7 @@ test('says who suspended fencing, and when, if it knows', () => {
 
 const learned = (epoch: number, kind: string) => ({ time: `day ${epoch}`, msg: '', epoch, cause: { kind, by: 'ada' } })
 
-test('lists each suspension and resumption once, also from before the agent began', () => {
+test('lists each suspension and resumption once, even from before the agent started', () => {
   const work = new OperatorWork([learned(3, 'pause-fencing'), learned(3, 'pause-fencing')])
   work.onLearned(4, { kind: 'resume-fencing', by: 'bob' }, 'friday')
   expect(work.actions()).toEqual([

@@ -14,7 +14,7 @@ afterEach(() => rmSync(folder, { recursive: true }))
 const isWritten = (msg: string): boolean =>
   existsSync(join(folder, 'events.log')) && readFileSync(join(folder, 'events.log'), 'utf8').includes(msg)
 
-test('outlives the agent, names whom a line is about, and leaves out what was cut off', async () => {
+test('outlives the agent, names the subject of each line, and omits truncated lines', async () => {
   const first = new LogFile(folder, 1)
   const log = createLog('info', 'a1', first.add)
   log.info({ node: 'b1' }, 'b1 is silent')
@@ -25,7 +25,7 @@ test('outlives the agent, names whom a line is about, and leaves out what was cu
   expect((await new LogFile(folder).read()).map(({ msg }) => msg)).toEqual(['b1 is silent'])
 })
 
-test('takes a bounded place, and keeps the newest', async () => {
+test('the log has a bounded size, and keeps the newest entries', async () => {
   const logFile = new LogFile(folder, 1)
   for (const msg of ['first', 'second', 'third']) {
     logFile.add(`${JSON.stringify({ time: '', msg, filling: 'x'.repeat(600_000) })}\n`)
@@ -35,7 +35,7 @@ test('takes a bounded place, and keeps the newest', async () => {
   expect((await logFile.read()).map(({ msg }) => msg)).toEqual(['second', 'third'])
 })
 
-test('has the last line of an agent that ends', async () => {
+test('includes the last line of an agent that exits', async () => {
   const logFile = new LogFile(folder)
   createLog('info', 'a1', logFile.add).fatal('it ends')
   await logFile.flush()

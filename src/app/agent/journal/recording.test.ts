@@ -26,13 +26,13 @@ function recordingOf(verdict = recordedVerdictOf(learned)): string {
   return `${[JSON.stringify(title), before, ...inputs.map(written)].join('\n')}\n`
 }
 
-test('the same comes of it again, and a verdict that does not is named', () => {
+test('a replay gives the same result, and names any verdict that differs', () => {
   const replayed = replay(recordingOf())
   expect([replayed.isSame, replayed.verdict?.fenced, replayed.lengthMs]).toEqual([true, ['b1', 'b2'], 110])
   expect(replay(recordingOf({ ...recordedVerdictOf(learned), fenced: ['a1'] })).isSame).toBe(false)
 })
 
-test('one that was cut off is refused, wherever that was, and the line is named', () => {
+test('a recording that is truncated at any point is refused, and the line is named', () => {
   const text = recordingOf()
   for (const [index] of text.split('\n').entries()) {
     if (index === 0) continue
@@ -44,14 +44,14 @@ test('one that was cut off is refused, wherever that was, and the line is named'
   expect(() => replay('fence-1: Finished\n')).toThrow('this file is not a recording')
 })
 
-test('maps, sets and infinite times come back as they were', () => {
+test('maps, sets and infinite times survive a round trip', () => {
   const { state } = agent('a1', { durable: { membership: first } })
   const second = written(state)
   expect(second).toContain('"$":"map"')
   expect(second).toContain('"$":"infinite"')
 })
 
-test('a fence is recorded with all that led to it, in its order, also what comes all the time', async () => {
+test('a fence is recorded with all inputs that led to it, in order, including periodic ones', async () => {
   const stateDirectory = mkdtempSync(join(tmpdir(), 'roomfence-recorder-'))
   onTestFinished(() => rmSync(stateDirectory, { recursive: true }))
   const recorder = new Recorder({ stateDirectory, version: '1.0.0', node: 'a2', isoTime: () => 'noon', sleep: async () => undefined })

@@ -4,7 +4,7 @@ import { doAllHear, hearingOf, unheardTable } from './membership-source.ts'
 const identityWith = (id: string, unheard: readonly string[]): string =>
   JSON.stringify({ incarnation: 'i1', addresses: [], rollCall: { id, unheard } })
 
-test('an agent has replied when it names this very call', () => {
+test('an agent has replied only when it names this call', () => {
   expect(hearingOf('a1', identityWith('now', ['b1']), 'now')).toEqual({ node: 'a1', unheard: ['b1'] })
   expect(hearingOf('a1', identityWith('before', []), 'now')).toEqual({ node: 'a1', unheard: undefined })
   expect(hearingOf('a1', JSON.stringify({ incarnation: 'i1', addresses: [] }), 'now').unheard).toBeUndefined()
@@ -12,13 +12,13 @@ test('an agent has replied when it names this very call', () => {
   expect(hearingOf('a1', 'no JSON', 'now').unheard).toBeUndefined()
 })
 
-test('all hear one another when each has replied and misses nobody', () => {
+test('all agents hear each other once each has replied and misses no peer', () => {
   expect(doAllHear([hearingOf('a1', identityWith('now', []), 'now'), hearingOf('b1', identityWith('now', []), 'now')])).toBe(true)
   expect(doAllHear([hearingOf('a1', identityWith('now', []), 'now'), hearingOf('b1', undefined, 'now')])).toBe(false)
   expect(doAllHear([hearingOf('a1', identityWith('now', ['b1']), 'now'), hearingOf('b1', identityWith('now', []), 'now')])).toBe(false)
 })
 
-test('the table has a line for each agent that misses somebody, and leaves out who misses nobody', () => {
+test('the table lists only the agents that miss a peer', () => {
   const nodes = Array.from({ length: 12 }, (_, i) => `b${i}`)
   expect(
     unheardTable([

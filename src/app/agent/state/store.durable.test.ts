@@ -9,7 +9,7 @@ const durable = { ...newDurable(bootId('boot-1')), membership: fence }
 const written = (lists: Partial<Durable>): unknown =>
   JSON.parse(JSON.stringify(storedStateAsJson({ incarnation: incarnation('a1-1'), durable: { ...durable, ...lists } })))
 
-test('the lists are read again as they were written', () => {
+test('the lists survive a write and a read unchanged', () => {
   const lists: Partial<Durable> = {
     confirmedDeaths: [{ node: nodeId('b1'), epoch: fence.epoch, by: 'ada' }],
     watchdogs: [{ node: nodeId('b1'), fence: fence.epoch, watchdogMs: 5_000, isOfFormerVotes: true }],
@@ -17,7 +17,7 @@ test('the lists are read again as they were written', () => {
   expect(parseStoredState(written(lists)).durable).toMatchObject(lists)
 })
 
-test('while they are empty the file is as earlier versions wrote it', () => {
+test('while they are empty, the file has the format of earlier versions', () => {
   expect(written({})).not.toHaveProperty('durable.confirmedDeaths')
   expect(written({})).not.toHaveProperty('durable.watchdogs')
   expect(parseStoredState(written({})).durable).toEqual(durable)

@@ -39,7 +39,7 @@ test.each(['poke', 'onWatchEvent'] as const)('%s during a plan ends only the nex
   expect([await restedMs(pace, 5_000, 1), await restedMs(pace, 5_000, 1)]).toEqual([20, 5_000])
 })
 
-test('a stopped failover does not rest', async () => {
+test('a stopped failover does not wait', async () => {
   expect(await restedMs(new Pace(clock, AbortSignal.abort()), 5_000, 200)).toBe(0)
 })
 

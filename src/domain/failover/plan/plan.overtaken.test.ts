@@ -42,7 +42,7 @@ describe('a node that says that it was un-fenced after the fence', () => {
     ])
   })
 
-  test('keeps the fence waiting, with the epoch and what to do about an annotation that was left behind', () => {
+  test('keeps the fence waiting, and names the epoch and the remedy for a leftover annotation', () => {
     const plan = planFailover({ ...inputOf('57', {}), nowMs: 60_000, sinceMs: new Map([['settled', 0]]) })
     expect(plan.status.phase).not.toBe('Finished')
     expect(recordOf(plan, 'b1')).toMatchObject({ fenced: false, outOfService: false })

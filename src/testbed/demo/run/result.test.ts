@@ -18,7 +18,7 @@ test('an unmet expectation on a slow machine is not blamed on roomfence', () => 
   expect(lines.join('\n')).toMatch(/too slow for the demo: its timers are late[^]*waited in vain/)
 })
 
-test('a successful run on a slow machine succeeds', () => {
+test('a run that passes on a slow machine counts as a success', () => {
   expect(code({ slowness: SLOWNESS })).toBe(EXIT_CODES.well)
   expect(code({ isInterrupted: true })).toBe(EXIT_CODES.interrupted)
 })
