@@ -56,7 +56,7 @@ spec:
           annotations:
             runbook_url: docs/runbook.md#roomfencenodesfenced
             summary: '{{ $value }} nodes are fenced'
-            description: 'A majority has fenced lost nodes, and their workloads restart elsewhere. `roomfence explain FENCE` says why. Do: wait. When the nodes are repaired, un-fence them with `roomfence unfence --node NODE --by NAME`.'
+            description: 'A majority has fenced lost nodes, and their workloads restart elsewhere. `roomfence explain FENCE` says why. Do: wait. After the repair, un-fence them with `roomfence unfence --node NODE --by NAME`.'
         - alert: RoomfenceConflict
           expr: max by (cluster) (roomfence_conflict) > 0
           labels: { severity: critical }
