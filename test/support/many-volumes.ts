@@ -2,7 +2,7 @@
  * A drbdsetup for any number of volumes in freeze mode, each with one peer. This node is Primary of every other one. It is a shell script
  * that keeps recorded output in files, so it costs little more than the start of a program.
  */
-import { appendFileSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { appendFileSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { drbdFixture } from './survivor-views.ts'
 
@@ -41,6 +41,7 @@ esac
 
 export class ManyVolumes {
   readonly names: readonly string[]
+  readonly writers: readonly string[]
   readonly files: { readonly program: string; readonly procDrbd: string; readonly usermodeHelperFile: string }
   readonly #folder: string
   readonly #peer: string
@@ -50,6 +51,7 @@ export class ManyVolumes {
     this.#folder = folder
     this.#peer = peer
     this.names = Array.from({ length: count }, (_, index) => `pvc-${index.toString(16).padStart(8, '0')}-91c4-4f0a-8a67-6be2f4c0d902`)
+    this.writers = this.names.filter((_, index) => isWriter(index))
     this.files = { program: join(folder, 'drbdsetup'), procDrbd: join(folder, 'proc'), usermodeHelperFile: join(folder, 'helper') }
     for (const part of ['status', 'show', 'lost', 'cut', 'thawed', 'unlocked', 'minors']) mkdirSync(join(folder, part), { recursive: true })
     const write = (file: string, json: Json): void => writeFileSync(join(folder, file), `${JSON.stringify(json, undefined, 2)},\n`)
@@ -82,14 +84,15 @@ export class ManyVolumes {
     appendFileSync(join(this.#folder, 'events'), events.join(''))
   }
 
-  isAnyThawed(): boolean {
-    return readdirSync(join(this.#folder, 'thawed')).length < this.names.length
+  /** The wall-clock time of a volume's thaw or unlock, which is the last command of its takeover. */
+  freedAtMs(name: string): number {
+    return statSync(join(this.#folder, this.writers.includes(name) ? 'status' : 'show', name)).ctimeMs
   }
 
   /** Every volume is disconnected, and then thawed or unlocked. */
   isTakenOver(): boolean {
     const left = (part: string): number => readdirSync(join(this.#folder, part)).length
-    const writers = Math.ceil(this.names.length / 2)
+    const writers = this.writers.length
     return left('cut') === 0 && left('thawed') === this.names.length - writers && left('unlocked') <= writers
   }
 

@@ -1,5 +1,6 @@
 /** What the agents cost while they execute a fence: calls to the API server, memory, processor time. */
 import { readFileSync } from 'node:fs'
+import { readOptional } from '../../../src/lib/disk/files.ts'
 
 export interface ProcessCost {
   readonly residentMb: number
@@ -9,18 +10,29 @@ export interface ProcessCost {
 
 const CLOCK_TICKS_A_SECOND = 100
 
+function cpuSecondsOf(pid: number): { readonly own: number; readonly reaped: number } {
+  const stat = readOptional(`/proc/${pid}/stat`) ?? ''
+  // The name may contain spaces and parentheses. utime, stime, cutime and cstime are fields 14 to 17.
+  const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
+  const seconds = (index: number): number => (Number(fields[index] ?? 0) + Number(fields[index + 1] ?? 0)) / CLOCK_TICKS_A_SECOND
+  return { own: seconds(11), reaped: seconds(13) }
+}
+
 /** Reads a live process's cost from `/proc/<pid>/status` and `stat`. */
 export function processCost(pid: number): ProcessCost {
   const status = readFileSync(`/proc/${pid}/status`, 'utf8')
-  const stat = readFileSync(`/proc/${pid}/stat`, 'utf8')
   const megabytes = (field: string): number => Math.round(Number(new RegExp(`^${field}:\\s+(\\d+) kB`, 'm').exec(status)?.[1] ?? 0) / 1024)
-  // the name before may hold spaces and parentheses; utime and stime are the 14th and 15th field
-  const after = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
   return {
     residentMb: megabytes('VmRSS'),
     peakMb: megabytes('VmHWM'),
-    cpuSeconds: (Number(after[11]) + Number(after[12])) / CLOCK_TICKS_A_SECOND,
+    cpuSeconds: cpuSecondsOf(pid).own,
   }
+}
+
+/** Of all programs that a process has started, whether they still run or not. */
+export function programsCpuSeconds(pid: number): number {
+  const children = readOptional(`/proc/${pid}/task/${pid}/children`)?.match(/\d+/g)?.map(Number) ?? []
+  return children.reduce((sum, child) => sum + cpuSecondsOf(child).own + programsCpuSeconds(child), cpuSecondsOf(pid).reaped)
 }
 
 /** `method outcome` to count, from the text of /metrics. */
