@@ -1,4 +1,4 @@
-import { link, mkdir, readFile, rm } from 'node:fs/promises'
+import { link, mkdir, readFile, unlink } from 'node:fs/promises'
 import { join } from 'node:path'
 import { messageOf } from '../problem.ts'
 import { type DirectoryLock, lockDirectory } from './directory-lock.ts'
@@ -34,6 +34,15 @@ async function writeSynced(file: string, bytes: Buffer, disk: Disk): Promise<voi
   } finally {
     await handle.close()
   }
+}
+
+function ignoreMissing(cause: unknown): void {
+  if (errnoOf(cause) !== 'ENOENT') throw cause
+}
+
+async function keepPrevious({ state, previous }: ReturnType<typeof filesOf>): Promise<void> {
+  await unlink(previous).catch(ignoreMissing)
+  await link(state, previous).catch(ignoreMissing)
 }
 
 const BACKUP_IS_NO_WAY =
@@ -156,11 +165,9 @@ class FileStore<T> implements DurableStore<T> {
     const files = filesOf(this.#options)
     const bytes = encodeStateFile(this.#generation + 1, asJson(value))
     try {
-      await writeSynced(files.aside, bytes, disk)
-      await rm(files.previous, { force: true })
-      await link(files.state, files.previous).catch((cause: unknown) => {
-        if (errnoOf(cause) !== 'ENOENT') throw cause
-      })
+      // Each step waits for a turn of the event loop, and those are long during a failover. So independent steps overlap.
+      const steps = await Promise.allSettled([writeSynced(files.aside, bytes, disk), keepPrevious(files)])
+      for (const step of steps) if (step.status === 'rejected') throw step.reason
       await disk.rename(files.aside, files.state)
       this.#generation += 1
       if (!this.#isMarked) {
