@@ -1,5 +1,5 @@
 /** The adapter on a node with many volumes, where a change costs only a reading of its own resource. */
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
@@ -10,9 +10,9 @@ import { readAtMsOf } from './snapshot.ts'
 
 const until = (holds: () => void) => vi.waitFor(holds, { timeout: 30_000, interval: 20 })
 
-async function start({ prelude = '', timeoutMs = 30_000 } = {}) {
+async function start({ prelude = '', timeoutMs = 30_000, count = 16 } = {}) {
   const folder = mkdtempSync(join(tmpdir(), 'roomfence-drbd-'))
-  const volumes = new ManyVolumes(folder, 16, 'b1', prelude)
+  const volumes = new ManyVolumes(folder, count, 'b1', prelude)
   const clock = { atMs: 0 }
   const drbd = new LocalDrbd({ ...volumes.files, readEveryMs: 600_000, timeoutMs }, { nowMs: () => clock.atMs })
   onTestFinished(() => {
@@ -58,6 +58,19 @@ test('everything is read if a resource is gone, or if many change at once', asyn
   volumes.losePeer(volumes.names.slice(1))
   await until(() => expect(JSON.stringify(drbd.snapshot())).not.toContain('"Connected"'))
   expect(calls().slice(earlier)).toEqual(['status --json --verbose --statistics', 'show --json --show-defaults'])
+})
+
+test('a complete reading rereads only the options of a changed resource, until all options are due', async () => {
+  const { folder, clock, drbd, calls, name, other } = await start({ count: 32 })
+  const fencingOf = ({ shown }: KnownDrbd) => [name, other].map((one) => named(shown, one)?.connections[0]?.fencing)
+  renameSync(join(folder, 'lost', name), join(folder, 'status', name))
+  for (const one of [name, other]) renameSync(join(folder, 'unlocked', one), join(folder, 'show', one))
+  clock.atMs = 700
+  const after = (await drbd.refresh()) as KnownDrbd
+  expect(calls()).toEqual(['status --json --verbose --statistics', `show ${name} --json --show-defaults`])
+  expect([after.readAtMs, after.shownAtMs, ...fencingOf(after)]).toEqual([700, 0, 'dont-care', 'resource-and-stonith'])
+  clock.atMs = 5 * 600_000
+  expect(fencingOf((await drbd.refresh()) as KnownDrbd)).toEqual(['dont-care', 'dont-care'])
 })
 
 test('a reading that finds no change keeps the same lists', async () => {

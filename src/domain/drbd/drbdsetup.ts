@@ -5,7 +5,7 @@ import type { DrbdCommand } from './commands.ts'
 import { withCounters } from './counters.ts'
 import { CommandRunner } from './execute.ts'
 import { EventFollower } from './follower.ts'
-import { named, type Resource, reusing } from './model.ts'
+import { isSameData, named, type Resource, reusing } from './model.ts'
 import { Namespaces } from './namespaces.ts'
 import { NewConnections } from './new-connections.ts'
 import { parseShow, type ShownResource } from './show.ts'
@@ -80,6 +80,9 @@ const SHOWN_EVERY_READINGS = 5
 
 /** One complete reading is cheaper than single readings of more resources than this. */
 export const maxSingleReadings = (resources: number): number => Math.min(32, resources / 8)
+
+/** The same for the options alone, after a complete reading of the state. */
+const maxSingleShows = (resources: number): number => Math.min(32, resources / 32)
 
 /** events2 does not announce what these commands change. */
 const CHANGES_OPTIONS: ReadonlySet<DrbdCommand['kind']> = new Set(['unlock', 'relock', 'quorum-off', 'quorum-back'])
@@ -218,8 +221,7 @@ export class LocalDrbd implements Drbd {
           readAtMs,
           true,
         )
-        if (wanted.options.has(name) || !isSameState(resource, named(before.resources, name)))
-          options.push(named(this.#parseShow(await this.#runner.ask('show', name)), name) ?? missing(name))
+        if (needsOptions(wanted, before, resource)) options.push(await this.#show(name))
         return resource
       }),
     )
@@ -243,9 +245,17 @@ export class LocalDrbd implements Drbd {
       return { kind: 'unknown', reason: messageOf(error) }
     }
     const isRecent = before?.problems.length === 0 && readAtMs - before.shownAtMs < SHOWN_EVERY_READINGS * readEveryMs
-    if (isRecent && wanted.options.size === 0 && areSameStates(before.resources, resources))
-      return { ...before, readAtMs, rereadAtMs: undefined, resources }
+    const shown = isRecent ? await this.#updateOptions(wanted, before, resources).catch(() => undefined) : undefined
+    if (before && shown) return { ...before, readAtMs, rereadAtMs: undefined, resources, shown }
     return { kind: 'known', readAtMs, resources, ...(await this.#readOptions(before)) }
+  }
+
+  /** Reads the options of the resources that changed. @returns undefined if a complete reading is needed, or cheaper. */
+  async #updateOptions(wanted: Wanted, before: KnownDrbd, resources: readonly Resource[]): Promise<KnownDrbd['shown'] | undefined> {
+    const names = resources.filter((resource) => needsOptions(wanted, before, resource)).map(({ name }) => name)
+    if (resources.length !== before.resources.length || names.length > maxSingleShows(resources.length)) return undefined
+    if (!names.every((name) => named(before.resources, name) && named(before.shown, name))) return undefined
+    return replacing(before.shown, await Promise.all(names.map((name) => this.#show(name))))
   }
 
   async #readOptions(before: KnownDrbd | undefined): Promise<Pick<KnownDrbd, 'shownAtMs' | 'shown' | 'usermodeHelper' | 'problems'>> {
@@ -275,6 +285,10 @@ export class LocalDrbd implements Drbd {
     return resources.map((resource) => this.#withNodeNames(withCounters(resource, before, counters)))
   }
 
+  async #show(name: string): Promise<ShownResource> {
+    return named(this.#parseShow(await this.#runner.ask('show', name)), name) ?? missing(name)
+  }
+
   #parseShow(text: string): readonly ShownResource[] {
     return parseShow(text).map((one) => this.#withNodeNames(one))
   }
@@ -302,16 +316,21 @@ function confirmedAt(nowMs: number, snapshot: DrbdSnapshot, readEveryMs: number)
 
 /** Replaces some entries of a list. Returns the list itself if they are equal. */
 const replacing = <T extends { readonly name: string }>(list: readonly T[], entries: readonly T[]): readonly T[] =>
-  reusing(
-    list,
-    list.map((one) => named(entries, one.name) ?? one),
-  )
+  entries.every((one) => isSameData(one, named(list, one.name)))
+    ? list
+    : reusing(
+        list,
+        list.map((one) => named(entries, one.name) ?? one),
+      )
 
 /** Resyncs and writes change the statistics all the time. Only whether any block is out of sync counts, and no event reports that. */
 const stateOf = (resource: Resource | undefined): string | undefined =>
   JSON.stringify(resource, (key, value: unknown) => (key === 'outOfSyncKib' ? Boolean(value) : value))
 
 const isSameState = (a: Resource, b: Resource | undefined): boolean => a === b || stateOf(a) === stateOf(b)
+
+const needsOptions = (wanted: Wanted, before: KnownDrbd, resource: Resource): boolean =>
+  wanted.options.has(resource.name) || !isSameState(resource, named(before.resources, resource.name))
 
 const areSameStates = (a: readonly Resource[], b: readonly Resource[]): boolean =>
   a.length === b.length && a.every((one, index) => isSameState(one, b[index]))
