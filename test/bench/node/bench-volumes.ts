@@ -197,7 +197,9 @@ async function measure(directory: string, count: number, { seconds, profile }: V
     lateMs()
     await until('the room is fenced', TIMEOUT_MS, () => peers.presentMembership().epoch > 0, 5)
     const fenced = look()
-    await until('all volumes are free', TIMEOUT_MS, () => volumes.isTakenOver(), 50)
+    const freed = until('all volumes are free', TIMEOUT_MS, () => volumes.isTakenOver(), 50)
+    // The profile of a takeover that timed out is written too.
+    await Promise.allSettled([freed])
     const after = look()
     const takeoverLateMs = lateMs()
     if (prefix !== undefined) {
@@ -209,6 +211,7 @@ async function measure(directory: string, count: number, { seconds, profile }: V
       writeFileSync(`${prefix}map`, readFileSync(`${version.command.at(-1)}.map`))
       await sleep(2_000)
     }
+    await freed
     await end(agent)
     const calls = after.calls.slice(fenced.calls.length)
     const commands = calls.filter((call) => !/^(status|show) /.test(call))

@@ -7,7 +7,7 @@ import { isSameData, named, type Resource } from '../model.ts'
 import { Connects } from '../replicas/connects.ts'
 import { Releases } from '../replicas/releases.ts'
 import type { Memory } from './memory.ts'
-import { CommandQueue, compareRanks, type Due, type Rank } from './queue.ts'
+import { CommandQueue, compareRanks, type Due, MAX_RUNNING, type Rank } from './queue.ts'
 
 export interface PlansOptions extends Pick<Env, 'nowMs' | 'log'> {
   readonly drbd: Pick<Drbd, 'execute'>
@@ -89,6 +89,16 @@ export class Plans {
   /** Whether nothing is left to do for a resource. */
   isDone(resource: string): boolean {
     return isFree(this.steps().get(resource))
+  }
+
+  /** More commands are due than may run at once. */
+  hasBacklog(): boolean {
+    return this.#busy.size + this.#queue.size > MAX_RUNNING
+  }
+
+  /** Whether a resource's plan is complete, or continues by itself. Any other must be planned again to advance. */
+  isSelfDriven(resource: string): boolean {
+    return this.#busy.has(resource) || this.#queue.waiting(resource) !== undefined || this.steps().get(resource)?.kind === 'done'
   }
 
   hasFailed(resource: string): boolean {

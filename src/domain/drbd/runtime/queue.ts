@@ -44,6 +44,10 @@ export class CommandQueue<T extends Due> {
   /** When each resource's command started. */
   readonly #running = new Map<string, number>()
 
+  get size(): number {
+    return this.#waiting.size
+  }
+
   /** Replaces the resource's waiting command. */
   add(due: T): void {
     this.#waiting.set(due.command.resource, due)

@@ -66,9 +66,15 @@ export class Reporter {
     const { epoch } = membership
     const base = this.#base
     if (base?.epoch !== epoch || entries.length <= MAX_CHANGES || formatOf(membership) < FORMAT_WITH_CHANGES) return undefined
-    if (base.entries.some(({ resource }) => entriesFor(entries, resource).length === 0)) return undefined
-    const changed = entries.filter(({ resource }) => !isSameData(entriesFor(entries, resource), entriesFor(base.entries, resource)))
-    if (changed.length > (isNew ? MAX_CHANGES : 0)) return undefined
+    const changed = changesOf(base.entries, entries)
+    if (!changed || changed.length > (isNew ? MAX_CHANGES : 0)) return undefined
     return [{ kind: 'storage-changes', epoch, sequence: this.#sequence, base: base.sequence, entries: changed }]
   }
+}
+
+/** Undefined if a resource is gone, which changes cannot express. */
+function changesOf(base: readonly StorageEntry[], entries: readonly StorageEntry[]): readonly StorageEntry[] | undefined {
+  if (isSameData(base, entries)) return []
+  if (base.some(({ resource }) => entriesFor(entries, resource).length === 0)) return undefined
+  return entries.filter(({ resource }) => !isSameData(entriesFor(entries, resource), entriesFor(base, resource)))
 }

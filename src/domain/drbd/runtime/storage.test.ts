@@ -1,5 +1,5 @@
 /** The runtime on a node with 200 volumes. */
-import { expect, test } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import { snapshotOf } from '../../../../test/support/drbd-node.ts'
 import { agent, fencing, first, lifeOf } from '../../../../test/support/protocol-states.ts'
 import { recordedStatus } from '../../../../test/support/survivor-views.ts'
@@ -31,6 +31,7 @@ function start({ membership = first, resources = healthy, important = '' } = {})
   const node = {
     nowMs: 0,
     reviews: 0,
+    reviewTakesMs: 0,
     snapshot: { ...snapshotOf(recorded), resources, shown } as KnownDrbd,
     notify: ignore as DrbdListener,
   }
@@ -51,7 +52,13 @@ function start({ membership = first, resources = healthy, important = '' } = {})
       refresh: never,
       stop: ignore,
     },
-    host: { review: () => void (node.reviews += 1), facts: () => ({}) },
+    host: {
+      review: () => {
+        node.reviews += 1
+        node.nowMs += node.reviewTakesMs
+      },
+      facts: () => ({}),
+    },
     configuration: { readEveryMs: 1_000, staleReads: 'allow' },
     store: { loaded: { kind: 'empty' }, save: async () => undefined, close: never },
     kept: NO_REPLICAS,
@@ -165,4 +172,86 @@ test('on a fenced node, the commands of all Primaries start at once', async () =
   pass(500)
   await new Promise(setImmediate)
   expect(commands).toHaveLength(200)
+})
+
+test('a slow review is followed by a pause', () => {
+  const { storage, node, pass } = start()
+  node.reviewTakesMs = 400
+  pass(500)
+  storage.review()
+  expect(node.reviews).toBe(1)
+})
+
+describe('while commands are queued', () => {
+  const cut = (resource: Resource): Resource => ({
+    ...resource,
+    connections: resource.connections.map((one) => ({ ...one, connectionState: 'StandAlone' })),
+  })
+  /** r0 and r1 have no lost peer, and r2 is blocked. All others need a disconnect, which never ends. */
+  async function startBacklog(count = 40) {
+    const resources = healthy
+      .slice(0, count)
+      .map((one, index) => (index < 2 ? { ...one, connections: [] } : (index === 2 ? cut : lost)(one)))
+    const started = start({ membership: fencing(first, 'b1'), resources })
+    const { storage, node, pass, hear } = started
+    hear([entry('r0')])
+    pass(500)
+    await new Promise(setImmediate)
+    pass(500)
+    /** Which of the first three volumes are planned in the next review. */
+    const planned = (): readonly string[] => {
+      const before = new Map(storage.steps())
+      pass(500)
+      return ['r0', 'r1', 'r2'].filter((name) => storage.steps().get(name) !== before.get(name))
+    }
+    const change = (name: string, fields: Partial<Resource>): void => {
+      node.snapshot = {
+        ...node.snapshot,
+        resources: node.snapshot.resources.map((one) => (one.name === name ? { ...one, ...fields } : one)),
+      }
+    }
+    return { ...started, planned, change }
+  }
+
+  test('a finished volume is planned every five seconds, and a blocked one at each review', async () => {
+    const { planned } = await startBacklog()
+    expect(Array.from({ length: 10 }, () => planned().join())).toEqual([...Array<string>(8).fill('r2'), 'r0,r1,r2', 'r2'])
+  })
+
+  test('no volume is skipped if all commands can run at once', async () => {
+    const { planned } = await startBacklog(19)
+    expect(planned()).toEqual(['r0', 'r1', 'r2'])
+  })
+
+  test('a volume is planned if its state, its options or a peer’s report on it changed', async () => {
+    const { node, hear, planned, change } = await startBacklog()
+    change('r1', { role: 'Primary' })
+    expect(planned()).toEqual(['r1', 'r2'])
+    node.snapshot = { ...node.snapshot, shown: node.snapshot.shown.map((one) => (one.name === 'r0' ? { ...one, quorum: 'all' } : one)) }
+    expect(planned()).toEqual(['r0', 'r2'])
+    hear([entry('r0'), entry('r1')])
+    expect(planned()).toEqual(['r1', 'r2'])
+  })
+
+  test('a change is still planned if the review that found it was too early for plans', async () => {
+    const { pass, planned, change } = await startBacklog()
+    change('r1', { role: 'Primary' })
+    pass(100, 100)
+    expect(planned()).toEqual(['r1', 'r2'])
+  })
+
+  test('all volumes are planned after a change that concerns them all', async () => {
+    const { node, planned } = await startBacklog()
+    node.snapshot = { ...node.snapshot, usermodeHelper: '/sbin/drbdadm' }
+    expect(planned()).toEqual(['r0', 'r1', 'r2'])
+  })
+
+  test('the report shows a change before the next review, and keeps the other entries', async () => {
+    const { storage, change } = await startBacklog()
+    const before = storage.facts()?.own ?? []
+    change('r1', { role: 'Primary' })
+    const after = storage.facts()?.own ?? []
+    expect(after).toEqual(before.map((one) => (one.resource === 'r1' ? { ...one, isPrimary: true } : one)))
+    expect(after.filter((one) => !before.includes(one))).toHaveLength(1)
+  })
 })

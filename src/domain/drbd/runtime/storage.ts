@@ -3,12 +3,12 @@ import type { NodeId } from '../../../consensus/protocol/ids.ts'
 import type { Membership } from '../../../consensus/protocol/membership.ts'
 import { nodeProof } from '../../../consensus/protocol/proof.ts'
 import { isKilling, isReliable } from '../../../consensus/protocol/running.ts'
-import type { StorageEntry, StorageMessage } from '../../../consensus/wire/storage-report.ts'
+import { entriesFor, type StorageEntry, type StorageMessage } from '../../../consensus/wire/storage-report.ts'
 import type { Received } from '../../../consensus/wire/transport.ts'
 import { type Alarm, alarmsOf } from '../alarms.ts'
 import { awaitsApproval, type DrbdCommand, type NextStep } from '../commands.ts'
 import type { Drbd, DrbdSnapshot, KnownDrbd } from '../drbdsetup.ts'
-import { named, type Resource } from '../model.ts'
+import { isSameData, named, type Resource } from '../model.ts'
 import { mayDiverge } from '../replicas/divergence.ts'
 import { type CatchUp, catchUp, ReturningReplicas } from '../replicas/in-sync.ts'
 import { nextStep } from '../replicas/next-step.ts'
@@ -21,6 +21,7 @@ import { frozenAfterReading } from '../replicas/stored-changes.ts'
 import type { KeptReplicas } from '../replicas/stored-replicas.ts'
 import { type PlanFacts, reportOn, verdictOf } from '../replicas/views.ts'
 import { knownOf, partOf, type SnapshotPart } from '../snapshot.ts'
+import { ResourceChanges } from './changes.ts'
 import type { DrbdHost } from './host.ts'
 import { areIdentical, Knowledge, type KnowledgeOptions } from './knowledge.ts'
 import { leaveInOrder } from './leave.ts'
@@ -28,7 +29,7 @@ import { Plans } from './plans.ts'
 import type { PodVolumes } from './pod-volumes.ts'
 import { ProtectionLog } from './protection.ts'
 import { RaisedAlarms } from './raised-alarms.ts'
-import { rankOf } from './queue.ts'
+import { MAX_RUNNING, rankOf } from './queue.ts'
 import { Reporter } from './reporter.ts'
 import { type StorageStatus, storageStatus } from './storage-status.ts'
 import { type ApprovalReply, useReplica } from './approvals.ts'
@@ -59,6 +60,8 @@ const WAITING_REVIEW_MS_PER_RESOURCE = 2.5
 const AT_REST_AFTER_MS = 12_000
 /** All resources are reviewed this often even at rest. */
 const AT_REST_REVIEW_MS = 10_000
+/** While commands are queued, unchanged resources are reviewed this often. A command for one of them would have to queue as well. */
+const BACKLOG_REVIEW_MS = 5_000
 
 const NOBODY: ReadonlySet<string> = new Set()
 
@@ -75,9 +78,13 @@ export class StorageRuntime {
   readonly #alarms = new RaisedAlarms()
   readonly #protection = new ProtectionLog()
   readonly #returning = new ReturningReplicas()
+  readonly #toReview = new ResourceChanges(isSameData)
+  readonly #toReport = new ResourceChanges(areIdentical)
   readonly #remembered: readonly string[]
   #reviews = 0
   #reviewedAtMs = -Infinity
+  /** The last review that skipped no resource. */
+  #completeAtMs = -Infinity
   #plannedAtMs = -Infinity
   #isReviewScheduled = false
   #paused = ''
@@ -202,29 +209,32 @@ export class StorageRuntime {
 
   /** Everything but time on which the review of healthy volumes depends. */
   #inputs(): readonly unknown[] {
+    const { memory, reportChanges } = this.#knowledge
+    const snapshot = this.#known()
+    return [snapshot?.resources, snapshot?.shown, memory.writes, this.#plans.version, reportChanges, ...this.#sharedInputs()]
+  }
+
+  /** Those among them that concern every volume. */
+  #sharedInputs(): readonly unknown[] {
     const { state, nowMs } = this.#options
     const knowledge = this.#knowledge
     const membership = knowledge.membership()
     const snapshot = this.#known()
     return [
-      snapshot?.resources,
-      snapshot?.shown,
+      snapshot?.resources.length,
       snapshot?.usermodeHelper,
-      knowledge.memory.writes,
-      this.#plans.version,
       membership,
       state().process.broken,
       isReliable(state()),
       isKilling(state()),
       this.#isBootOver(),
-      knowledge.reportChanges,
       leavingNodes(state(), nowMs()).size,
       ...(membership?.members.map(({ node }) => knowledge.reported(node) === undefined) ?? []),
     ]
   }
 
   #reviewEveryMs(): number {
-    const { length } = this.#resources()
+    const length = knownOf(this.drbd.snapshot())?.resources.length ?? 0
     if (this.#reviewedAtMs - this.#unchanged.sinceMs < AT_REST_AFTER_MS) return REVIEW_MS_PER_RESOURCE * length
     return this.#isHealthy ? AT_REST_REVIEW_MS : WAITING_REVIEW_MS_PER_RESOURCE * length
   }
@@ -259,20 +269,22 @@ export class StorageRuntime {
     const { host, nowMs, state, log, onAlarm } = this.#options
     const knowledge = this.#knowledge
     this.#reviews += 1
-    this.#reviewedAtMs = nowMs()
     this.#isReviewScheduled = false
     const latest = knownOf(this.drbd.snapshot())
-    this.#reviewWriters(latest)
+    const due = this.#dueForReview(isPlanDue)
+    const part = latest && due ? partOf(latest, due) : latest
+    this.#toReport.invalidate(due)
+    this.#reviewWriters(part)
     const snapshot = knowledge.snapshot()
     this.#pending = this.#reviewReturn(snapshot)
     const isCaughtUp = this.#pending?.silent.length === 0 && this.#pending.volumes.length === 0
     this.#evidence = [connectedNodes(snapshot), isCaughtUp, mayDiverge(knowledge, this.#remembered, state())]
     this.#options.onEvidence(...this.#evidence)
-    if (latest) knowledge.rememberReading(latest, (resource) => this.#returning.isTrusted(resource))
+    if (part) knowledge.rememberReading(part, (resource) => this.#returning.isTrusted(resource))
     if (isPlanDue) {
       this.#plannedAtMs = nowMs()
       if (snapshot.kind === 'known') host.review(snapshot, this.#planFacts())
-      this.#plans.run()
+      this.#plans.run(due)
     }
     const membership = knowledge.membership()
     if (membership) this.#protection.review(knowledge.judgements(), nowMs(), log)
@@ -280,13 +292,41 @@ export class StorageRuntime {
     const { memory, frozen, taken } = this.kept()
     const holding = this.#resources().flatMap((one) => alarmsOf(one, living, memory.get(one.name), frozen.get(one.name)))
     for (const alarm of this.#alarms.review(holding, nowMs(), log)) onAlarm(alarm)
-    if (membership) this.#saveVerdicts(membership)
+    if (membership) this.#saveVerdicts(membership, due && part ? part.resources : this.#resources())
     this.#sendReport()
     this.#options.priorities?.learnPriorities(this.#resources().flatMap(({ name, role }) => (role === 'Primary' ? [name] : [])))
     const isSettled = ({ name, connections }: Resource): boolean =>
       this.steps().get(name)?.kind === 'done' && connections.every(({ connectionState }) => connectionState === 'Connected')
     const isVoting = state().epoch.own?.standing === 'voting' && state().epoch.fences.size === 0
     this.#isHealthy = snapshot.kind === 'known' && isVoting && taken.size === 0 && snapshot.resources.every(isSettled)
+    // The pause counts from the end. Otherwise slow reviews would follow each other at once, and starve the readings.
+    this.#reviewedAtMs = nowMs()
+  }
+
+  /**
+   * Undefined for all resources. While commands are queued, a review skips those that have not changed here or in a peer's report, and
+   * whose plan needs no help. Otherwise each command would cost a review of all volumes.
+   */
+  #dueForReview(isPlanDue: boolean): readonly string[] | undefined {
+    const { nowMs, state } = this.#options
+    const snapshot = this.#known()
+    if (!snapshot || !this.#plans.hasBacklog() || isKilling(state()) || nowMs() - this.#completeAtMs >= BACKLOG_REVIEW_MS) {
+      this.#completeAtMs = nowMs()
+      this.#toReview.invalidate()
+    }
+    if (!snapshot || snapshot.resources.length <= MAX_RUNNING) return undefined
+    const { resources, shown } = snapshot
+    const reports = [...this.#knowledge.reports.complete.values()].filter(({ entries }) => entries.length > 0)
+    const changed = this.#toReview.take(resources, this.#sharedInputs(), (resource) => [
+      resource,
+      named(shown, resource.name),
+      this.#plans.isDone(resource.name),
+      reports.map(({ entries }) => entriesFor(entries, resource.name)),
+    ])
+    // They are still to be planned.
+    if (!isPlanDue) this.#toReview.invalidate([...changed])
+    const due = resources.map(({ name }) => name).filter((name) => changed.has(name) || !this.#plans.isSelfDriven(name))
+    return due.length < resources.length ? due : undefined
   }
 
   #sendReport(): void {
@@ -327,10 +367,10 @@ export class StorageRuntime {
     return found
   }
 
-  #saveVerdicts(membership: Membership): void {
+  #saveVerdicts(membership: Membership, resources: readonly Resource[]): void {
     const given = this.#planFacts()
     const { verdicts, memory: peers } = given.kept
-    const changed = this.#resources().flatMap((resource) => {
+    const changed = resources.flatMap((resource) => {
       const { name } = resource
       const next = nextSavedVerdict(verdicts.get(name), {
         resource,
@@ -363,9 +403,27 @@ export class StorageRuntime {
       this.#plans.version,
       this.#reviews,
     ]
-    if (!this.#report || !areIdentical(this.#report.inputs, inputs))
-      this.#report = { inputs, entries: this.#entries(snapshot, this.#knowledge.awaited()) }
+    if (!this.#report || !areIdentical(this.#report.inputs, inputs)) this.#report = { inputs, entries: this.#nextEntries(snapshot) }
     return this.#report.entries
+  }
+
+  /** While commands are queued, it keeps the entries of resources that have neither changed nor been reviewed. */
+  #nextEntries(snapshot: DrbdSnapshot): readonly StorageEntry[] | undefined {
+    const [before, awaited, kept] = [this.#report?.entries, this.#knowledge.awaited(), this.kept()]
+    const mayKeep = snapshot.kind === 'known' && awaited.length === 0 && this.#plans.hasBacklog()
+    if (!mayKeep || !before) this.#toReport.invalidate()
+    if (!mayKeep) return this.#entries(snapshot, awaited)
+    const { resources, shown } = snapshot
+    const { acked, taken, ...byResource } = kept
+    const maps = Object.values(byResource)
+    const changed = this.#toReport.take(resources, [acked, taken, ...this.#sharedInputs()], (resource) => [
+      resource,
+      named(shown, resource.name),
+      this.#plans.isDone(resource.name),
+      ...maps.map((map) => map.get(resource.name)),
+    ])
+    const entries = this.#entries(partOf(snapshot, [...changed]), [])
+    return entries && resources.flatMap(({ name }) => entriesFor(changed.has(name) ? entries : before, name))
   }
 
   #entries(snapshot: DrbdSnapshot, awaited: readonly string[]): readonly StorageEntry[] | undefined {
