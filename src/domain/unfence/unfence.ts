@@ -192,10 +192,16 @@ async function recordUnfence(client: KubeClient, name: string, entries: readonly
 /** Writes the rejection on the Node, and an Event if it changed. */
 async function writeRejection(input: UnfenceInput, checks: readonly FailedCheck[]): Promise<void> {
   const { client, events, by } = input
-  for (const [node, failed] of Map.groupBy(checks, (check) => check.node)) {
-    const reply = failed.map(({ check, reason, nextStep }) => `rejected (${check}): ${reason}; ${nextStep}`).join(' | ')
+  const byNode = Map.groupBy(checks, (check) => check.node)
+  for (const node of new Set([...input.nodes, ...byNode.keys()])) {
+    const failed = byNode.get(node)
+    // A node that passes must not keep the reply to an earlier attempt.
+    const reply =
+      failed?.map(({ check, reason, nextStep }) => `rejected (${check}): ${reason}; ${nextStep}`).join(' | ') ??
+      `waits: it passes the checks, but is un-fenced together with ${[...byNode.keys()].join(', ')}`
     try {
-      await writeReply(client, node, reply, ({ uid }) =>
+      await writeReply(client, node, reply, ({ uid }) => {
+        if (failed === undefined) return
         events.write({
           subject: nodeSubject(node, uid),
           type: 'Warning',
@@ -203,8 +209,8 @@ async function writeRejection(input: UnfenceInput, checks: readonly FailedCheck[
           action: 'Unfence',
           note: reply,
           reporter: by,
-        }),
-      )
+        })
+      })
     } catch (error) {
       // The rejection holds even if it cannot be written.
       if (!(error instanceof KubeError)) throw error

@@ -82,6 +82,13 @@ async function setup(cluster: Cluster): Promise<Observed> {
     agentReport: () => ({ killedUnderEpoch: one.committed.epoch - 1, resources: [] }),
     chooseEpoch: counted,
   })
+  await cluster.unfence(one.committed, {
+    isForced: true,
+    freshnessMs: 100,
+    agentReport: (name) => ({ killedUnderEpoch: one.committed.epoch - Number(name === first), resources: [] }),
+    chooseEpoch: counted,
+  })
+  const answerOnPassing = await answerOn(second)
   const placesBefore = await places(cluster)
   const firstBack = await cluster.unfence(one.committed)
   const nodesBack = await Promise.all(nodes.map(node))
@@ -112,6 +119,7 @@ async function setup(cluster: Cluster): Promise<Observed> {
     whileOff,
     answer,
     withoutKill,
+    answerOnPassing,
     askedForAnEpoch,
     firstBack,
     nodesBack,
@@ -168,6 +176,10 @@ describe('a room that returns and is lost again', () => {
       expect(metadata.annotations?.['roomfence.io/unfenced']).toContain('by operator')
       expect(metadata.annotations?.['roomfence.io/unfence-answer']).toBeUndefined()
     }
+  })
+
+  test('a node that passes the checks now names the node that it waits for', ({ observed: { answerOnPassing }, cluster }) => {
+    expect(answerOnPassing).toBe(`waits: it passes the checks, but is un-fenced together with ${cluster.nodesOf()[0] ?? ''}`)
   })
 
   test('no-failback: no workload moves back after an un-fence', ({ observed: { placesBefore, placesAfter } }) => {
