@@ -17,6 +17,17 @@ const withConnections = (resource: Resource, change: Partial<Connection>): Resou
 })
 
 describe('the replica memory', () => {
+  test.each([
+    ['a replica', 'UpToDate', 'Secondary', true],
+    ['a diskless writer', 'Diskless', 'Primary', true],
+    ['a diskless Secondary', 'Diskless', 'Secondary', false],
+  ] as const)('of %s that is %s and %s keeps a peer whose connection was deleted: %s', (_, diskState, role, isRemembered) => {
+    const healthy = recorded('healthy.status-9.22.txt')
+    const volumes = healthy.volumes.map((one) => ({ ...one, diskState, isClient: diskState === 'Diskless' }))
+    const before = remember(new Map(), readingOf(healthy, 5))
+    expect(remember(before, readingOf({ ...healthy, role, volumes, connections: [] }, 9)).has('node-b1')).toBe(isRemembered)
+  })
+
   test('keeps the last state of an absent peer, and updates it when the peer returns', () => {
     const healthy = recorded('healthy.status-9.22.txt')
     const good = remember(new Map(), readingOf(healthy, 5))

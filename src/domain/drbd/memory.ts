@@ -13,7 +13,7 @@
  *   this node kills its workloads for a fence, or its disk fails       none
  */
 import { optionsOf } from './freeze-mode.ts'
-import { isConnectedUpToDate, isDetachedPeer, isDisklessPeer, type Resource } from './model.ts'
+import { isConnectedUpToDate, isDetachedPeer, isDiskless, isDisklessPeer, type Resource } from './model.ts'
 import type { ShownResource } from './show.ts'
 import { type GapMemory, hasOwnGap, rememberGap } from './skipped.ts'
 
@@ -120,7 +120,9 @@ export function remember(memory: ReplicaMemory, reading: Reading): ReplicaMemory
     const gap = rememberGap(known, resource, connection, { isReported, isJustLost, writer, nowMs: reading.readAtMs })
     next.set(peer, Object.assign({}, end, gap))
   }
-  for (const [peer, known] of memory)
+  // A diskless Secondary has no data of its own, and reads only from the replicas that it is connected to.
+  const hasHistory = !isDiskless(resource) || resource.role === 'Primary'
+  for (const [peer, known] of hasHistory ? memory : [])
     if (!next.has(peer) && (hasOwnGap(known) || !hasGivenUp(peer, known.isClient))) next.set(peer, whileAway(known, peer, reading))
   for (const connection of resource.connections)
     for (const lost of isConnectedUpToDate(connection) && reading.isCurrent !== true ? (reading.lostBy?.(connection.peer) ?? []) : [])

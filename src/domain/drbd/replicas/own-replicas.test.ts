@@ -13,7 +13,7 @@ import type { Connection, PeerVolume, Resource } from '../model.ts'
 import type { ShownResource } from '../show.ts'
 import { parseStatus } from '../status.ts'
 import { nextStep } from './next-step.ts'
-import { awaitedResources, connectedNodes, freshSnapshot, ownEntries } from './own-replicas.ts'
+import { awaitedResources, connectedNodes, freshSnapshot, isRemovedFrom, ownEntries } from './own-replicas.ts'
 import { type KeptReplicas, NO_REPLICAS } from './stored-replicas.ts'
 import type { PlanFacts } from './views.ts'
 
@@ -276,4 +276,14 @@ describe('the next step', () => {
     const withoutReplica = { ...resource, connections: [end, tieBreaker] }
     expect(stepOf(first, NO_REPLICAS, {}, { resource: withoutReplica, reports: statedBy(false) })).toMatchObject({ kind: 'done' })
   })
+})
+
+test.each([
+  ['lists it as removed', 'a2', { isPeerRemoved: true }, true],
+  ['is current and does not list it', 'a1', { isCurrent: true }, true],
+  ['is current and lists it', 'a2', { isCurrent: true }, false],
+  ['is not current and does not list it', 'a1', {}, false],
+] as const)('whether a replica was removed follows from a peer that %s', (_, peer, change, isRemoved) => {
+  const verdict = { isCurrent: false, survivesLoss: true, isPeerClient: false, ...change }
+  expect(isRemovedFrom(nodeId('a2'), [storageEntry(peer, { verdict })])).toBe(isRemoved)
 })

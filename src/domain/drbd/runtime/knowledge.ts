@@ -4,6 +4,7 @@ import type { Membership } from '../../../consensus/protocol/membership.ts'
 import type { NotesOfNode, StorageNotes } from '../../../consensus/wire/statements.ts'
 import {
   type CompleteReport,
+  entriesFor,
   NO_REPORTS,
   type StorageChanges,
   type StorageEntry,
@@ -22,7 +23,7 @@ import type { FreezeJudgement } from '../freeze-mode.ts'
 import { isSameData } from '../model.ts'
 import { isCurrent, keepStatements, type StatementFacts, wasFenced } from '../replicas/freeze-statements.ts'
 import { judgementOf } from '../replicas/judgement.ts'
-import { awaitedResources, freshSnapshot, removedResources, replicasIn } from '../replicas/own-replicas.ts'
+import { awaitedResources, freshSnapshot, isRemovedFrom, replicasIn } from '../replicas/own-replicas.ts'
 import { isNewReport, NO_STATEMENTS, peerStatements, reportedBy } from '../replicas/reports.ts'
 import { afterAcks, isStillCurrent } from '../replicas/saved-verdicts.ts'
 import { NOTHING_STEADY, type Steady, steadyAfter } from '../replicas/steady-connections.ts'
@@ -101,7 +102,8 @@ export class Knowledge {
     const isNew = isNewReport(before, this.reports, from)
     if (!isNew) return false
     this.reportChanges += 1
-    for (const name of removedResources(this.reported(from) ?? [], this.#options.state().self.node)) this.#removed.add(name)
+    const self = this.#options.state().self.node
+    for (const name of this.awaited()) if (isRemovedFrom(self, entriesFor(this.reported(from), name))) this.#removed.add(name)
     return true
   }
 
