@@ -4,7 +4,7 @@ import { quietView, readingOf, recordedStatus, remembered } from '../../../test/
 import { alarmsOf } from './alarms.ts'
 import { type ReplicaMemory, remember } from './memory.ts'
 import type { Connection, PeerVolume, Resource } from './model.ts'
-import { planRepair } from './skipped.ts'
+import { hasSkipped, planRepair, type RepairFacts } from './skipped.ts'
 import { planSurvivor } from './survivor.ts'
 
 /** b2 is the diskless writer. a1 has marked a block for b1. */
@@ -60,6 +60,17 @@ describe('a write of a returning diskless node that reached one of two connected
 
   test('is also reported by an agent that has lost its state', () => {
     expect(gapAfter([inSync, complete], false, new Map())).toBe('peer')
+  })
+
+  test('is reported if the writer returned during a resync, by its source or by its target', () => {
+    const source = withB1({}, { replicationState: 'SyncSource', peerDiskState: 'Inconsistent', outOfSyncKib: 276 })
+    const target: Resource = { ...inSync, volumes: inSync.volumes.map((one) => ({ ...one, diskState: 'Inconsistent' })) }
+    expect([gapAfter([...writerReturns(source), complete]), gapAfter([...writerReturns(target), complete])]).toEqual(['peer', 'peer'])
+  })
+
+  test('is not assumed from the blocks that were marked while this replica was a resync target', () => {
+    const target: Resource = { ...complete, volumes: complete.volumes.map((one) => ({ ...one, diskState: 'Inconsistent' })) }
+    expect(gapAfter([...writerReturns(target), complete])).toBeUndefined()
   })
 
   test('is not assumed after an online verify', () => {
@@ -121,8 +132,25 @@ describe('a replica that is away while a diskless node returns and writes', () =
   })
 })
 
+const repairFacts: RepairFacts = { memory: new Map([['a1', { gap: 'hidden' }]]), isCurrent: () => false, isRefused: () => false, nowMs: 0 }
+
+test('a skipped replica is resynced from another replica only if that one is current', () => {
+  const plan = (isCurrent: boolean) =>
+    planRepair(lacking, { ...repairFacts, memory: new Map([['a2', { gap: 'hidden' }]]), isCurrent: () => isCurrent })
+  expect([plan(false), plan(true)]).toMatchObject([undefined, { command: { kind: 'invalidate', peer: 'a1' } }])
+})
+
+test.each([
+  ['UpToDate', false],
+  ['Consistent', true],
+  ['Outdated', true],
+  ['Inconsistent', false],
+] as const)('a replica that is %s reports a peer whose resync it only expects: %s', (diskState, isReported) => {
+  expect(hasSkipped({ ...away, volumes: away.volumes.map((one) => ({ ...one, diskState })) }, { gap: 'expected' })).toBe(isReported)
+})
+
 test('a replica whose resync is refused disconnects, so that its peer stops waiting for a bitmap', () => {
-  const plan = (isRefused: boolean) => planRepair(lacking, new Map([['a1', { gap: 'hidden' }]]), 0, () => isRefused)
+  const plan = (isRefused: boolean) => planRepair(lacking, { ...repairFacts, isRefused: () => isRefused })
   expect([plan(false), plan(true)]).toMatchObject([
     { command: { kind: 'invalidate' } },
     { command: { kind: 'disconnect-force', peer: 'a1' } },
@@ -132,7 +160,7 @@ test('a replica whose resync is refused disconnects, so that its peer stops wait
 test('a replica that waits ten seconds for the bitmap of a Consistent peer disconnects', () => {
   const plan = (peerDiskState: 'Consistent' | 'UpToDate', nowMs: number) => {
     const waiting = withoutWriter(withB1({}, { replicationState: 'WFBitMapT', peerDiskState }))
-    return planRepair(waiting, remember(new Map(), readingOf(waiting, 0)), nowMs)
+    return planRepair(waiting, { ...repairFacts, memory: remember(new Map(), readingOf(waiting, 0)), nowMs })
   }
   expect([plan('Consistent', 9_999), plan('UpToDate', 10_000)]).toEqual([undefined, undefined])
   expect(plan('Consistent', 10_000)).toMatchObject({ command: { kind: 'disconnect-force', peer: 'b1' } })

@@ -71,6 +71,13 @@ export const hasOwnGap = (known: GapMemory): boolean => lacksWrites(known) || kn
 export const skippedBy = (memory: ReadonlyMap<string, GapMemory> | undefined): readonly string[] =>
   [...(memory?.keys() ?? [])].filter((peer) => lacksWrites(memory?.get(peer)))
 
+/** Whether to report that the peer lacks writes. DRBD resyncs only from an UpToDate disk, so any other must not wait for that. */
+export const hasSkipped = (resource: Resource, known: GapMemory | undefined): boolean =>
+  known?.gap === 'peer' || (known?.gap === 'expected' && (hasDisk(resource, 'Consistent') || hasDisk(resource, 'Outdated')))
+
+/** `planRepair` may disconnect such a peer at any moment. */
+export const mayNeedReconnect = (known: GapMemory): boolean => lacksWrites(known) || known.stuckSinceMs !== undefined
+
 const isFault = (gap: GapMemory['gap']): boolean => gap !== undefined && gap !== 'expected'
 
 const hasDisk = ({ volumes }: Resource, state: DiskState): boolean => volumes.some(({ diskState }) => diskState === state)
@@ -79,15 +86,16 @@ export function rememberGap(known: GapMemory, resource: Resource, connection: Co
   const { isReported, nowMs } = reading
   const ownResyncs = resource.resyncs ?? 0
   const peerResyncs = connection.resyncs ?? 0
-  const isTarget = hasDisk(resource, 'Inconsistent') || ownResyncs !== (known.ownResyncs ?? ownResyncs)
+  const isIncomplete = hasDisk(resource, 'Inconsistent')
+  const isTarget = isIncomplete || ownResyncs !== (known.ownResyncs ?? ownResyncs)
   const isPeerTarget =
     peerResyncs !== (known.peerResyncs ?? peerResyncs) ||
     (connection.connectionState === 'Connected' && connection.volumes.some(({ peerDiskState }) => peerDiskState === 'Inconsistent'))
   const isResyncing = isTarget || isPeerTarget
   const markedKib = connection.volumes.reduce((sum, { outOfSyncKib = 0 }) => sum + outOfSyncKib, 0)
-  // If the resync ends before the writer connects to the peer, DRBD leaves out the writes in between as well.
-  const afterResync =
-    !isTarget && (known.writerReturn ?? known.gap) !== undefined ? { atMs: nowMs, markedKib: 0, isAlone: false } : undefined
+  // A resync does not cover the writes that follow it, or the write that hangs meanwhile. A target's marks are what remains to be copied.
+  const isWatched = reading.writer === 'returned' || (known.writerReturn ?? known.gap) !== undefined
+  const afterResync = isWatched ? { atMs: nowMs, markedKib: isIncomplete ? markedKib : 0, isAlone: false } : undefined
   const writerReturn = isResyncing ? afterResync : writerReturnAfter(known, connection, markedKib, reading)
   let { gap, hasDiverged } = known
   if (gap === 'peer' ? isTarget && !isPeerTarget : lacksWrites(known) && isWrittenWithout(resource, connection)) hasDiverged = true
@@ -149,24 +157,25 @@ function observedGap(resource: Resource, connection: Connection, isReported: boo
   return hasDisk(resource, 'Outdated') && isConnectedUpToDate(connection) && reachesWriter ? 'here' : undefined
 }
 
-/**
- * Resyncs this replica from a peer that has the missing writes. Undefined if it lacks none, or cannot be resynced now.
- * @param isRefused whether the last command failed on a connection to this peer that is not new
- */
-export function planRepair(
-  resource: Resource,
-  memory: ReadonlyMap<string, GapMemory> | undefined,
-  nowMs: number,
-  isRefused: (peer: string) => boolean = () => false,
-): NextStep | undefined {
+export interface RepairFacts {
+  readonly memory: ReadonlyMap<string, GapMemory> | undefined
+  /** Whether a peer reports its replica as current. */
+  readonly isCurrent: (peer: string) => boolean
+  /** Whether the last command failed on a connection to this peer that is not new. */
+  readonly isRefused: (peer: string) => boolean
+  readonly nowMs: number
+}
+
+/** Resyncs this replica from a peer that has the missing writes. Undefined if it lacks none, or cannot be resynced now. */
+export function planRepair(resource: Resource, { memory, isCurrent, isRefused, nowMs }: RepairFacts): NextStep | undefined {
   // Seen after both replicas lost their writer: the peer never begins the resync, and neither becomes UpToDate.
   const stuck = resource.connections.find(({ peer }) => nowMs - (memory?.get(peer)?.stuckSinceMs ?? nowMs) >= STUCK_AFTER_MS)
   if (stuck !== undefined && resource.role === 'Secondary') return reconnect(resource, stuck, `${stuck.peer} does not begin the resync`)
-  const source = resource.connections.find((connection) => {
-    const known = memory?.get(connection.peer)
-    return lacksWrites(known) && isConnectedUpToDate(connection) && nowMs - (known?.gapChangedAtMs ?? -Infinity) >= REPAIR_AFTER_MS
-  })
-  if (source === undefined || resource.role !== 'Secondary') return undefined
+  const due = skippedBy(memory).filter((peer) => nowMs - (memory?.get(peer)?.gapChangedAtMs ?? -Infinity) >= REPAIR_AFTER_MS)
+  if (due.length === 0 || resource.role !== 'Secondary') return undefined
+  // The replica that noticed the gap may have been replaced since.
+  const source = resource.connections.find((one) => isConnectedUpToDate(one) && (due.includes(one.peer) || isCurrent(one.peer)))
+  if (source === undefined) return undefined
   if (!resource.volumes.every(({ diskState }) => diskState === 'UpToDate' || diskState === 'Outdated')) return undefined
   const { peer, peerNodeId } = source
   // A peer that waits for a bitmap refuses the resync until they reconnect.

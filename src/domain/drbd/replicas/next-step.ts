@@ -26,8 +26,11 @@ export function nextStep(facts: PlanFacts, snapshot: KnownDrbd, resource: Resour
   const step = fencedNodes(membership).includes(state.self.node)
     ? planLoser(connectionView(facts, membership, resource))
     : planUnfenced(facts, membership, resource, snapshot)
-  const isRefused = (peer: string): boolean => facts.hasFailed?.(resource.name) === true && !facts.tried(resource.name).has(peer)
-  return step.kind === 'run' ? step : (planRepair(resource, kept.memory.get(resource.name), nowMs, isRefused) ?? step)
+  if (step.kind === 'run') return step
+  const { name } = resource
+  const isCurrent = (peer: string): boolean => facts.currentReplicas(name).has(peer)
+  const isRefused = (peer: string): boolean => facts.hasFailed?.(name) === true && !facts.tried(name).has(peer)
+  return planRepair(resource, { memory: kept.memory.get(name), isCurrent, isRefused, nowMs }) ?? step
 }
 
 /** The connections whose traffic is blocked, so that `drbdadm adjust` cannot bring them back. */

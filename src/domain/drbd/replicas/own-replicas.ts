@@ -9,7 +9,7 @@ import { isFreezing, staysFrozen } from '../freeze-mode.ts'
 import { isTrusted } from '../memory.ts'
 import { isConnectedUpToDate, isDetached, isDiskless, isDisklessPeer, named, type Resource } from '../model.ts'
 import { survivesLossOf } from '../verdict.ts'
-import { skippedBy } from '../skipped.ts'
+import { hasSkipped, skippedBy } from '../skipped.ts'
 import { statedPeers } from './freeze-statements.ts'
 import { basesOf, FORMAT_WITH_VERDICTS } from './saved-verdicts.ts'
 import type { KeptReplicas } from './stored-replicas.ts'
@@ -36,9 +36,10 @@ export interface OwnReplicas {
 export const replicasIn = (memory: KeptReplicas['memory']): readonly string[] =>
   [...memory].flatMap(([name, peers]) => ([...peers.values()].some(isTrusted) ? [name] : []))
 
-/** The resources that LINSTOR has taken from this node while it was fenced, according to a survivor's report. They will not come up. */
-export const removedResources = (report: readonly StorageEntry[], self: NodeId): readonly string[] =>
-  report.filter(({ peer, verdict }) => peer === self && verdict?.isPeerRemoved === true).map(({ resource }) => resource)
+/** Whether a peer's report on one resource shows that LINSTOR has taken the replica from this node, so that it will not come up. */
+export const isRemovedFrom = (self: NodeId, ends: readonly StorageEntry[]): boolean =>
+  ends.some(({ peer, verdict }) => peer === self && verdict?.isPeerRemoved === true) ||
+  (ends[0]?.verdict?.isCurrent === true && ends.every(({ peer }) => peer !== self))
 
 /** Remembered resources that DRBD has not shown yet. LINSTOR may bring them up minutes after the agent, so they get `bootGraceMs`. */
 export const awaitedResources = (
@@ -106,7 +107,7 @@ function shownEntries(
       const connection = connections[index]
       const isConnected = connection?.connectionState === 'Connected'
       const isClosed = connection === undefined || connection.connectionState === 'StandAlone'
-      const isPeerSkipped = memory?.get(peer)?.gap === 'peer'
+      const isPeerSkipped = hasSkipped(resource, memory?.get(peer))
       return {
         resource: name,
         peer,

@@ -4,7 +4,7 @@ import { agent } from '../../../../test/support/protocol-states.ts'
 import { remembered } from '../../../../test/support/survivor-views.ts'
 import { bootId } from '../../../consensus/protocol/ids.ts'
 import type { KnownDrbd } from '../drbdsetup.ts'
-import { afterReading, marksAfter, marksBefore, mayTrustReplica, withoutLostDisks } from './stored-changes.ts'
+import { afterReading, marksAfter, marksAfterReading, marksBefore, mayTrustReplica, withoutLostDisks } from './stored-changes.ts'
 import { NO_REPLICAS, parseKeptReplicas, replicasAsJson } from './stored-replicas.ts'
 
 const memory = new Map([['pvc-1', remembered(['b1'])]])
@@ -24,6 +24,17 @@ test('a clean disconnect from a peer is remembered until this node reconnects or
   expect(restarted.left).toEqual(new Map([['pvc-1', new Set(['b1'])]]))
   expect(marksAfter(restarted, { kind: 'connect', ...peer })?.left?.get('pvc-1')).toEqual(new Set())
   expect(parseKeptReplicas(replicasAsJson(kept, boot), { id: bootId('boot-2'), zeroMs: 0 }).left).toEqual(new Map())
+})
+
+test.each([
+  ['is in sync', {}, false],
+  ['has the missing writes', { gap: 'hidden' }, true],
+  ['does not begin the resync', { stuckSinceMs: 0 }, true],
+] as const)('a connected peer that %s stays marked, so that it is connected again after a repair: %s', (_, known, isMarked) => {
+  const kept = { ...NO_REPLICAS, touched: new Map([['pvc-1', new Set(['b1'])]]) }
+  const connected = new Map([['pvc-1', remembered(['b1'], { lostAtMs: undefined, ...known })]])
+  const { touched } = { ...kept, ...marksAfterReading(kept, connected, () => true) }
+  expect(touched.get('pvc-1')?.has('b1')).toBe(isMarked)
 })
 
 test('a disk failure clears the replica’s record', () => {

@@ -5,7 +5,7 @@ import type { DrbdCommand } from '../commands.ts'
 import { type FrozenWriter, frozenWriter } from '../frozen-writers.ts'
 import { distrust, isSameMemory, isTrusted, type Reading, remember } from '../memory.ts'
 import { isDetached, isSameData, named, type Resource } from '../model.ts'
-import { lacksWrites } from '../skipped.ts'
+import { lacksWrites, mayNeedReconnect } from '../skipped.ts'
 import { readAtMsOf, type SnapshotPart } from '../snapshot.ts'
 import type { Approval, KeptReplicas } from './stored-replicas.ts'
 
@@ -86,7 +86,7 @@ export function marksAfterReading(
       const known = memory.get(resource)?.get(peer)
       const isRemoved = kept.memory.get(resource)?.get(peer)?.isClient === true && memory.get(resource)?.has(peer) === false
       const isUnlocked = unlocked.get(resource)?.has(peer) === true
-      const isBack = known !== undefined && known.lostAtMs === undefined && isUnfenced(peer)
+      const isBack = known !== undefined && known.lostAtMs === undefined && isUnfenced(peer) && !mayNeedReconnect(known)
       if (isUnlocked ? !isRemoved : !isBack) continue
       touched = withoutPeer(touched, resource, peer)
       unlocked = withoutPeer(unlocked, resource, peer)

@@ -307,8 +307,9 @@ export function writeToMesh(mesh: Mesh, node: number, { passes, isLostFor, nowMs
   }
   if (side.leftOut !== undefined && mirrors.length > 0) {
     const pendingAt = mirrors.filter(({ node: one }) => side.mirrors?.includes(one))
+    const due = mesh.sides.filter((one) => side.leftOut?.includes(one.node) || mirrors.includes(one))
     if (side.isHanging && pendingAt.length > 0) mirrors = pendingAt
-    const missed = mesh.sides.filter((one) => side.leftOut?.includes(one.node) && !mirrors.includes(one) && one.claim === side.claim)
+    const missed = due.filter((one) => !mirrors.includes(one) && one.claim === side.claim)
     for (const one of missed) one.missedAtMs ??= nowMs
     skipped.push(...missed)
     side.leftOut = side.leftOut.filter((one) => endTo(side, one)?.connection !== 'Connected')
