@@ -43,12 +43,12 @@ export const storageMutations: readonly ScenarioMutation[] = [
   },
   {
     name: 'an un-fence waits for volumes that LINSTOR has removed',
-    edits: [edit('domain/drbd/replicas/own-replicas.ts#removedResources', 'verdict?.isPeerRemoved === true', 'false')],
+    edits: [edit('domain/drbd/runtime/knowledge.ts#Knowledge.takeReport', 'this.#removed.add(name)', 'void name')],
     scenario: 'node-returns-after-node-lost',
   },
   {
     name: 'a writer disconnects the replica that it writes to',
-    edits: [edit('domain/drbd/replicas/views.ts#mayBeRead', 'if (isWrittenTo &&', 'if (false &&')],
+    edits: [edit('domain/drbd/replicas/views.ts#mayBeRead', 'if (isWrittenTo(node))', 'if (false)')],
     scenario: 'source-disk-fails-before-the-unfence',
   },
   {
@@ -92,6 +92,16 @@ export const storageMutations: readonly ScenarioMutation[] = [
     scenario: 'replicas-return-to-a-frozen-writer',
   },
   {
+    name: 'a writer’s return during a resync is not noticed',
+    edits: [edit('domain/drbd/skipped.ts#rememberGap', "reading.writer === 'returned' || ", '')],
+    scenario: 'replicas-return-to-a-frozen-writer',
+  },
+  {
+    name: 'a diskless writer does not admit a replica that has met the one that it writes to',
+    edits: [edit('domain/drbd/replicas/views.ts#mayBeRead', ' || isWrittenTo(peer)', '')],
+    scenario: 'replicas-return-to-a-frozen-writer',
+  },
+  {
     name: 'a replica that returns without a resync is not noticed',
     edits: [edit('domain/drbd/skipped.ts#rememberGap', "gap === 'expected' &&", "gap === 'expected' && markedKib > 0 &&")],
     scenario: 'replica-returns-in-the-same-generation',
@@ -103,17 +113,20 @@ export const storageMutations: readonly ScenarioMutation[] = [
   },
   {
     name: 'a diskless writer waits for a verdict that its own absence prevents',
-    edits: [edit('domain/drbd/replicas/views.ts#mayBeRead', '|| isOutdatedByWriter(others, ends)', '')],
+    edits: [edit('domain/drbd/replicas/views.ts#mayBeRead', '|| (others.length > 0 && others.every(lacksData))', '')],
     scenario: 'source-reboots-during-a-resync',
   },
   {
     name: 'a diskless writer relies on a connected replica whose disk has failed',
-    edits: [edit('domain/drbd/replicas/views.ts#isOutdatedByWriter', '|| isDetachedPeer(one)', '')],
+    edits: [edit('domain/drbd/replicas/views.ts#mayBeRead', 'reportOf(other)?.[0]?.isOwnUpToDate === false ||', '')],
     scenario: 'last-replica-reboots-beside-a-failed-disk',
   },
   {
-    name: 'a diskless writer relies on a connected replica that was skipped',
-    edits: [edit('domain/drbd/replicas/views.ts#isOutdatedByWriter', '|| isSkipped(one)', '')],
+    name: 'a diskless writer relies on a replica that was skipped',
+    edits: [
+      edit('domain/drbd/replicas/views.ts#mayBeRead', 'others.every(lacksData)', 'false'),
+      edit('domain/drbd/replicas/views.ts#mayBeRead', ' || isWrittenTo(peer)', ''),
+    ],
     scenario: 'source-reboots-before-a-repair',
   },
   {

@@ -143,9 +143,20 @@ export const ruleMutations = [
   }),
   ...caughtBy('src/domain/drbd/runtime/plans', 'domain/drbd/runtime/plans.ts#Plans', { 'this.#plannedIn !== epoch': 'false' }),
   ...caughtBy(NEXT_STEP, 'domain/drbd/replicas/views.ts#isInGrace', {
-    'nowMs - learnedAtMs < GRACE_MS': 'false',
+    'nowMs - learnedAtMs >= GRACE_MS': 'true',
     '!readsFromPeers(resource) ||': '',
     '!readsFromPeers(resource)': 'true',
+  }),
+  ...caughtBy('src/domain/drbd/replicas/views.test', 'domain/drbd/replicas/views.ts', {
+    '!resource.connections.some((one) => one.peer === node && !isDisklessPeer(one))': 'true',
+    'isAdmitted && role': 'role',
+    ' && !connections.some(isConnectedUpToDate)': '',
+    'peer === other && isPeerSkipped === true': 'false',
+  }),
+  ...caughtBy('src/domain/drbd/skipped.test', 'domain/drbd/skipped.ts', {
+    "reading.writer === 'returned' || ": '',
+    'isIncomplete ? markedKib : 0': '0',
+    ' || isCurrent(one.peer)': '',
   }),
   ...caughtBy(NEXT_STEP, 'domain/drbd/tie-breaker.ts#planTieBreakerLeaving', { 'leaving.has(one.peer)': 'false' }),
   ...caughtBy(NEXT_STEP, 'domain/drbd/removal.ts#mayBeRemoved', {

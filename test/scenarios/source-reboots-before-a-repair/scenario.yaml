@@ -7,6 +7,8 @@ steps:
   - { atMs: 50000, fault: { kind: power-off, target: a } }
   - { atMs: 90000, fault: { kind: power-on, target: a } }
   - { atMs: 90000, fault: { kind: power-on, target: b1 } }
+  - { atMs: 184500, fault: { kind: cut, from: b1, to: b2, isOneWay: false } }
+  - { atMs: 189000, fault: { kind: heal } }
   - { atMs: 192000, fault: { kind: power-off, target: a1 } }
   - { atMs: 220000, fault: { kind: power-on, target: a1 } }
   - { atMs: 300000, fault: { kind: unfence, target: a } }

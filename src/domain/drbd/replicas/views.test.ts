@@ -1,7 +1,9 @@
-import { expect, test } from 'vitest'
+import { describe, expect, test } from 'vitest'
+import { planFactsOf } from '../../../../test/support/drbd-node.ts'
 import { agent, fencing, first, heartbeat, lifeOf, unfencing } from '../../../../test/support/protocol-states.ts'
+import { storageEntry } from '../../../../test/support/storage-entry.ts'
 import { nodeId } from '../../../consensus/protocol/ids.ts'
-import { NO_REPORTS, withPage } from '../../../consensus/wire/storage-report.ts'
+import { NO_REPORTS, type StorageEntry, withPage } from '../../../consensus/wire/storage-report.ts'
 import { NO_REPLICAS } from './stored-replicas.ts'
 import { connectionView } from './views.ts'
 
@@ -18,4 +20,47 @@ test.each([
   const facts = { state: made.state, kept: NO_REPLICAS, reports, tried: () => new Set(), nowMs: 0 }
   const resource = { name: 'pvc-1', volumes: [{ diskState: 'UpToDate', isClient: false }], connections: [] }
   expect(connectionView(facts as never, membership, resource as never).rejoining.has(node)).toBe(isAllowed)
+})
+
+describe('a diskless writer without data, whose replicas on b1 and b2 have killed their workloads', () => {
+  const membership = fencing(first, 'b1', 'b2')
+  const connection = (peer: string, connectionState: string, peerDiskState = 'DUnknown') => ({
+    peer,
+    connectionState,
+    volumes: [{ peerDiskState, replicationState: 'Established', isPeerClient: false }],
+  })
+  const away = [connection('b1', 'StandAlone'), connection('b2', 'StandAlone')]
+
+  function admitsB1(reported: Record<string, readonly StorageEntry[]>, connections = away, ordered: readonly string[] = []): boolean {
+    const facts = planFactsOf(membership, NO_REPLICAS, 'b1', 'b2')
+    const reports = Object.entries(reported).reduce((known, [name, entries]) => {
+      const page = { kind: 'storage-report', epoch: membership.epoch, sequence: 1, page: 0, pages: 1, entries } as const
+      return withPage(known, { node: nodeId(name), incarnation: lifeOf(nodeId(name)), life: 'one' }, page, facts.nowMs)
+    }, NO_REPORTS)
+    const resource = { name: 'pvc-1', role: 'Primary', volumes: [{ diskState: 'Diskless', isClient: true }], connections }
+    return connectionView({ ...facts, reports, ordered: () => new Set(ordered) }, membership, resource as never).rejoining.has('b1')
+  }
+
+  test('does not admit a replica that its node has not brought up yet', () => {
+    expect(admitsB1({ b1: [], b2: [] })).toBe(false)
+  })
+
+  test.each([
+    ['lacks data', {}, { isOwnUpToDate: false }, true],
+    ['was skipped by it', { isPeerSkipped: true }, {}, true],
+    ['may be the newer one', {}, {}, false],
+    ['lacks data, but has writes that it missed', {}, { isOwnUpToDate: false, isPeerSkipped: true }, false],
+    ['lacks data, but has not met it', { isConnected: false }, { isOwnUpToDate: false, isConnected: false }, false],
+  ] as const)('judges a replica by the report of another one that %s', (_, atB1, atB2, isAdmitted) => {
+    expect(admitsB1({ b1: [storageEntry('b2', atB1)], b2: [storageEntry('b1', atB2)] })).toBe(isAdmitted)
+  })
+
+  test('lets the handshake with an admitted replica continue in a new epoch, unless it can write without it', () => {
+    const connecting = connection('b1', 'Connecting')
+    expect([
+      admitsB1({}, [connecting, connection('b2', 'StandAlone')], ['b1']),
+      admitsB1({}, [connecting, connection('b2', 'StandAlone')]),
+      admitsB1({}, [connecting, connection('b2', 'Connected', 'UpToDate')], ['b1']),
+    ]).toEqual([true, false, false])
+  })
 })

@@ -8,16 +8,7 @@ import type { State } from '../../../consensus/protocol/state.ts'
 import { entriesFor, type StorageEntry, type StorageReports } from '../../../consensus/wire/storage-report.ts'
 import type { ConnectionView } from '../connections.ts'
 import { optionsOf } from '../freeze-mode.ts'
-import {
-  type Connection,
-  isConnectedUpToDate,
-  isDetached,
-  isDetachedPeer,
-  isDiskless,
-  isDisklessPeer,
-  isKnownBehind,
-  type Resource,
-} from '../model.ts'
+import { isConnectedUpToDate, isDetached, isDiskless, isDisklessPeer, type Resource } from '../model.ts'
 import type { ShownResource } from '../show.ts'
 import type { SurvivorView } from '../survivor-view.ts'
 import { skippedBy } from '../skipped.ts'
@@ -118,10 +109,17 @@ export const isIdle = (facts: PlanFacts, membership: Membership, resource: strin
  * A new epoch voids all reports. A peer that has killed its workloads stays connected meanwhile if DRBD shows it as Secondary: a forced
  * disconnect would freeze the writer, and hide a skipped replica. A node that reads from that peer must have admitted it before.
  */
-const isInGrace = ({ state, ordered, learnedAtMs, nowMs }: PlanFacts, resource: Resource, node: NodeId): boolean =>
-  nowMs - learnedAtMs < GRACE_MS &&
-  resource.connections.some((one) => one.peer === node && one.connectionState === 'Connected' && one.peerRole === 'Secondary') &&
-  (!readsFromPeers(resource) || ordered(resource.name).has(node) || leavingNodes(state, nowMs).has(node))
+function isInGrace({ state, ordered, learnedAtMs, nowMs }: PlanFacts, resource: Resource, node: NodeId): boolean {
+  const { name, role, connections } = resource
+  const connection = connections.find(({ peer }) => peer === node)
+  if (connection === undefined || nowMs - learnedAtMs >= GRACE_MS) return false
+  const isAdmitted = ordered(name).has(node)
+  // An interrupted handshake can leave DRBD stuck. A writer without data cannot have left the replica behind since it admitted it.
+  if (connection.connectionState === 'Connecting')
+    return isAdmitted && role === 'Primary' && readsFromPeers(resource) && !connections.some(isConnectedUpToDate)
+  const isSecondary = connection.connectionState === 'Connected' && connection.peerRole === 'Secondary'
+  return isSecondary && (!readsFromPeers(resource) || isAdmitted || leavingNodes(state, nowMs).has(node))
+}
 
 const readsFromPeers = (resource: Resource): boolean => isDiskless(resource) || isDetached(resource)
 
@@ -129,10 +127,15 @@ const readsFromPeers = (resource: Resource): boolean => isDiskless(resource) || 
 function mayBeRead(facts: PlanFacts, membership: Membership, resource: Resource, node: NodeId): boolean {
   if (!readsFromPeers(resource)) return true
   // This agent has admitted the replica, and every write since has gone to it. It stays the newest if its source loses its disk.
-  const isWrittenTo = resource.role === 'Primary' && resource.connections.some((one) => one.peer === node && isConnectedUpToDate(one))
-  if (isWrittenTo && facts.ordered(resource.name).has(node)) return true
+  const isWrittenTo = (peer: string): boolean =>
+    resource.role === 'Primary' &&
+    facts.ordered(resource.name).has(peer) &&
+    resource.connections.some((one) => one.peer === peer && isConnectedUpToDate(one))
+  if (isWrittenTo(node)) return true
   const ends = reportOn(facts, membership, resource.name, node)
   if (ends === undefined) return false
+  // After a boot, a node reports nothing of a replica until DRBD has brought it up.
+  if (ends.length === 0) return !resource.connections.some((one) => one.peer === node && !isDisklessPeer(one))
   const hasMet = (other: string): boolean => ends.some(({ peer, isConnected }) => isConnected && peer === other)
   // The other replica reads the same connection, and shows whether DRBD has skipped the resync.
   const isDisputedBy = ({ peer, isConnected }: StorageEntry): boolean => {
@@ -141,18 +144,16 @@ function mayBeRead(facts: PlanFacts, membership: Membership, resource: Resource,
   }
   if (ends.some(isDisputedBy)) return false
   const current = facts.currentReplicas(resource.name)
-  if (ends.every(({ isClient }) => isClient) || current.has(node) || [...current].some(hasMet)) return true
+  const hasMetNewest = ends.some(({ peer, isConnected }) => isConnected && (current.has(peer) || isWrittenTo(peer)))
+  if (ends.every(({ isClient }) => isClient) || current.has(node) || hasMetNewest) return true
   // A writer accepts only its own generation, and DRBD finds the newest of the others once they have all met.
-  const others = resource.connections.filter((one) => one.peer !== node && !isDisklessPeer(one))
-  const haveAllMet = others.every(({ peer }) => hasMet(peer) && reportOn(facts, membership, resource.name, peer) !== undefined)
-  return resource.role === 'Primary' && haveAllMet && (isDetached(resource) || isOutdatedByWriter(others, ends))
-}
-
-/** DRBD outdates a replica that reaches the writer only through another one. If that one lacks data, none is current until the writer connects. */
-function isOutdatedByWriter(others: readonly Connection[], ends: readonly StorageEntry[]): boolean {
-  const connected = others.filter(({ connectionState }) => connectionState === 'Connected')
-  const isSkipped = ({ peer }: Connection): boolean => ends.some((end) => end.peer === peer && end.isPeerSkipped === true)
-  return connected.length > 0 && connected.every((one) => isKnownBehind(one) || isDetachedPeer(one) || isSkipped(one))
+  const others = resource.connections.filter((one) => one.peer !== node && !isDisklessPeer(one)).map(({ peer }) => peer)
+  const reportOf = (peer: string): readonly StorageEntry[] | undefined => reportOn(facts, membership, resource.name, peer)
+  if (resource.role !== 'Primary' || !others.every((peer) => hasMet(peer) && reportOf(peer) !== undefined)) return false
+  // DRBD outdates a replica that reaches the writer only through another one. If all others lack data, none is current until the writer connects.
+  const lacksData = (other: string): boolean =>
+    reportOf(other)?.[0]?.isOwnUpToDate === false || ends.some(({ peer, isPeerSkipped }) => peer === other && isPeerSkipped === true)
+  return isDetached(resource) || (others.length > 0 && others.every(lacksData))
 }
 
 /** DRBD may have closed the connection between two nodes that were fenced together, and neither votes until it is up. */
