@@ -98,7 +98,7 @@ export const storageMutations: readonly ScenarioMutation[] = [
   },
   {
     name: 'a diskless writer does not admit a replica that has met the one that it writes to',
-    edits: [edit('domain/drbd/replicas/views.ts#mayBeRead', ' || isWrittenTo(peer)', '')],
+    edits: [edit('domain/drbd/replicas/views.ts#mayBeRead', 'isWrittenTo(peer) &&', 'false &&')],
     scenario: 'replicas-return-to-a-frozen-writer',
   },
   {
@@ -125,7 +125,7 @@ export const storageMutations: readonly ScenarioMutation[] = [
     name: 'a diskless writer relies on a replica that was skipped',
     edits: [
       edit('domain/drbd/replicas/views.ts#mayBeRead', 'others.every(lacksData)', 'false'),
-      edit('domain/drbd/replicas/views.ts#mayBeRead', ' || isWrittenTo(peer)', ''),
+      edit('domain/drbd/replicas/views.ts#mayBeRead', 'isWrittenTo(peer) &&', 'false &&'),
     ],
     scenario: 'source-reboots-before-a-repair',
   },

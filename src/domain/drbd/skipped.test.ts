@@ -73,6 +73,18 @@ describe('a write of a returning diskless node that reached one of two connected
     expect(gapAfter([...writerReturns(target), complete])).toBeUndefined()
   })
 
+  test('is not assumed from the blocks that stay marked for a third replica just after a resync', () => {
+    const withThird = (resource: Resource): Resource => ({
+      ...resource,
+      connections: [
+        ...resource.connections,
+        ...inSync.connections.filter(({ peer }) => peer === 'b1').map((one) => ({ ...one, peer: 'a2' })),
+      ],
+    })
+    const resynced = [complete, complete, inSync].map((resource) => ({ ...resource, resyncs: 1 }))
+    expect(gapAfter([...writerReturns(inSync), ...resynced].map(withThird))).toBeUndefined()
+  })
+
   test('is not assumed after an online verify', () => {
     const minuteLater = [...writerReturns(inSync), ...Array.from({ length: 61 }, () => inSync), complete]
     expect([gapAfter([inSync, complete]), gapAfter(minuteLater)]).toEqual([undefined, undefined])
@@ -138,6 +150,12 @@ test('a skipped replica is resynced from another replica only if that one is cur
   const plan = (isCurrent: boolean) =>
     planRepair(lacking, { ...repairFacts, memory: new Map([['a2', { gap: 'hidden' }]]), isCurrent: () => isCurrent })
   expect([plan(false), plan(true)]).toMatchObject([undefined, { command: { kind: 'invalidate', peer: 'a1' } }])
+})
+
+test('a skipped replica prefers the source that noticed the gap', () => {
+  const others = lacking.connections.filter(({ peer }) => peer === 'a1').map((one) => ({ ...one, peer: 'a2' }))
+  const resource = { ...lacking, connections: [...others, ...lacking.connections] }
+  expect(planRepair(resource, { ...repairFacts, isCurrent: () => true })).toMatchObject({ command: { kind: 'invalidate', peer: 'a1' } })
 })
 
 test.each([

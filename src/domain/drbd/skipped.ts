@@ -93,9 +93,11 @@ export function rememberGap(known: GapMemory, resource: Resource, connection: Co
     (connection.connectionState === 'Connected' && connection.volumes.some(({ peerDiskState }) => peerDiskState === 'Inconsistent'))
   const isResyncing = isTarget || isPeerTarget
   const markedKib = connection.volumes.reduce((sum, { outOfSyncKib = 0 }) => sum + outOfSyncKib, 0)
-  // A resync does not cover the writes that follow it, or the write that hangs meanwhile. A target's marks are what remains to be copied.
+  // A resync does not cover the writes that follow it, or the write that hangs meanwhile.
   const isWatched = reading.writer === 'returned' || (known.writerReturn ?? known.gap) !== undefined
-  const afterResync = isWatched ? { atMs: nowMs, markedKib: isIncomplete ? markedKib : 0, isAlone: false } : undefined
+  // A target marks what remains to be copied. For a third replica, it also marks what it has received, until just after the resync.
+  const hasOwnMarks = isIncomplete || (isTarget && resource.connections.filter((one) => !isDisklessPeer(one)).length > 1)
+  const afterResync = isWatched ? { atMs: nowMs, markedKib: hasOwnMarks ? markedKib : 0, isAlone: false } : undefined
   const writerReturn = isResyncing ? afterResync : writerReturnAfter(known, connection, markedKib, reading)
   let { gap, hasDiverged } = known
   if (gap === 'peer' ? isTarget && !isPeerTarget : lacksWrites(known) && isWrittenWithout(resource, connection)) hasDiverged = true
@@ -173,8 +175,9 @@ export function planRepair(resource: Resource, { memory, isCurrent, isRefused, n
   if (stuck !== undefined && resource.role === 'Secondary') return reconnect(resource, stuck, `${stuck.peer} does not begin the resync`)
   const due = skippedBy(memory).filter((peer) => nowMs - (memory?.get(peer)?.gapChangedAtMs ?? -Infinity) >= REPAIR_AFTER_MS)
   if (due.length === 0 || resource.role !== 'Secondary') return undefined
-  // The replica that noticed the gap may have been replaced since.
-  const source = resource.connections.find((one) => isConnectedUpToDate(one) && (due.includes(one.peer) || isCurrent(one.peer)))
+  // The replica that noticed the gap may have been replaced since. Another one is the second choice: it may not know of its own gap yet.
+  const sources = resource.connections.filter(isConnectedUpToDate)
+  const source = sources.find(({ peer }) => due.includes(peer)) ?? sources.find(({ peer }) => isCurrent(peer))
   if (source === undefined) return undefined
   if (!resource.volumes.every(({ diskState }) => diskState === 'UpToDate' || diskState === 'Outdated')) return undefined
   const { peer, peerNodeId } = source

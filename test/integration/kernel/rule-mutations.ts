@@ -150,13 +150,16 @@ export const ruleMutations = [
   ...caughtBy('src/domain/drbd/replicas/views.test', 'domain/drbd/replicas/views.ts', {
     '!resource.connections.some((one) => one.peer === node && !isDisklessPeer(one))': 'true',
     'isAdmitted && role': 'role',
+    'isWrittenTo(peer) && reportOf(peer) !== undefined': 'isWrittenTo(peer)',
     ' && !connections.some(isConnectedUpToDate)': '',
     'peer === other && isPeerSkipped === true': 'false',
   }),
   ...caughtBy('src/domain/drbd/skipped.test', 'domain/drbd/skipped.ts', {
     "reading.writer === 'returned' || ": '',
-    'isIncomplete ? markedKib : 0': '0',
-    ' || isCurrent(one.peer)': '',
+    'isIncomplete || (isTarget': '(isTarget && false',
+    '!isDisklessPeer(one)).length > 1': '!isDisklessPeer(one)).length > 9',
+    'isCurrent(peer))': 'false)',
+    'sources.find(({ peer }) => due.includes(peer))': 'sources.find(({ peer }) => due.includes(peer) || isCurrent(peer))',
   }),
   ...caughtBy(NEXT_STEP, 'domain/drbd/tie-breaker.ts#planTieBreakerLeaving', { 'leaving.has(one.peer)': 'false' }),
   ...caughtBy(NEXT_STEP, 'domain/drbd/removal.ts#mayBeRemoved', {

@@ -55,6 +55,12 @@ describe('a diskless writer without data, whose replicas on b1 and b2 have kille
     expect(admitsB1({ b1: [storageEntry('b2', atB1)], b2: [storageEntry('b1', atB2)] })).toBe(isAdmitted)
   })
 
+  test('admits a replica that has met the one that it writes to, once that one has reported too', () => {
+    const writing = [connection('b1', 'StandAlone'), connection('b2', 'Connected', 'UpToDate')]
+    const b1 = [storageEntry('b2')]
+    expect([admitsB1({ b1 }, writing, ['b2']), admitsB1({ b1, b2: [storageEntry('b1')] }, writing, ['b2'])]).toEqual([false, true])
+  })
+
   test('lets the handshake with an admitted replica continue in a new epoch, unless it can write without it', () => {
     const connecting = connection('b1', 'Connecting')
     expect([

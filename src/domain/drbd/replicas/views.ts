@@ -132,23 +132,25 @@ function mayBeRead(facts: PlanFacts, membership: Membership, resource: Resource,
     facts.ordered(resource.name).has(peer) &&
     resource.connections.some((one) => one.peer === peer && isConnectedUpToDate(one))
   if (isWrittenTo(node)) return true
-  const ends = reportOn(facts, membership, resource.name, node)
+  const reportOf = (peer: string): readonly StorageEntry[] | undefined => reportOn(facts, membership, resource.name, peer)
+  const ends = reportOf(node)
   if (ends === undefined) return false
   // After a boot, a node reports nothing of a replica until DRBD has brought it up.
   if (ends.length === 0) return !resource.connections.some((one) => one.peer === node && !isDisklessPeer(one))
   const hasMet = (other: string): boolean => ends.some(({ peer, isConnected }) => isConnected && peer === other)
   // The other replica reads the same connection, and shows whether DRBD has skipped the resync.
   const isDisputedBy = ({ peer, isConnected }: StorageEntry): boolean => {
-    const end = reportOn(facts, membership, resource.name, peer)?.find((one) => one.peer === node && !one.isClient && !one.isDetached)
+    const end = reportOf(peer)?.find((one) => one.peer === node && !one.isClient && !one.isDetached)
     return end !== undefined && (end.isPeerSkipped === true || (isConnected && !end.isConnected))
   }
   if (ends.some(isDisputedBy)) return false
   const current = facts.currentReplicas(resource.name)
-  const hasMetNewest = ends.some(({ peer, isConnected }) => isConnected && (current.has(peer) || isWrittenTo(peer)))
+  // Without its report, a replica cannot dispute this one.
+  const isNewest = (peer: string): boolean => current.has(peer) || (isWrittenTo(peer) && reportOf(peer) !== undefined)
+  const hasMetNewest = ends.some(({ peer, isConnected }) => isConnected && isNewest(peer))
   if (ends.every(({ isClient }) => isClient) || current.has(node) || hasMetNewest) return true
   // A writer accepts only its own generation, and DRBD finds the newest of the others once they have all met.
   const others = resource.connections.filter((one) => one.peer !== node && !isDisklessPeer(one)).map(({ peer }) => peer)
-  const reportOf = (peer: string): readonly StorageEntry[] | undefined => reportOn(facts, membership, resource.name, peer)
   if (resource.role !== 'Primary' || !others.every((peer) => hasMet(peer) && reportOf(peer) !== undefined)) return false
   // DRBD outdates a replica that reaches the writer only through another one. If all others lack data, none is current until the writer connects.
   const lacksData = (other: string): boolean =>
