@@ -27,7 +27,7 @@ import type { SimNode, World } from '../world/world.ts'
 import { isConfirmed } from './confirmed.ts'
 import type { Exception } from './exceptions.ts'
 import type { Group } from './group.ts'
-import { heardWithinMs, historyOf, mayReach } from './history.ts'
+import { maxHeardAgeMs, historyOf, mayReach } from './history.ts'
 import { durableOf, isUndecidable } from './lost.ts'
 import { isFencedInTruth } from './writers.ts'
 
@@ -117,7 +117,7 @@ function isWatchdogKnown({ world, group, latest }: Waiter, peer: SimNode): boole
   const changes = [...chosen.values()].filter((one) => one.epoch < epoch && !isSameVotes(votesOf(one), votesBeforeOf(one)))
   const sinceMs = Math.max(peer.startedAtMs, peer.announcedExitAtMs ?? 0, ...changes.map((one) => chosenAtMs.get(one.epoch) ?? 0))
   const hasHeard = (node: SimNode): boolean =>
-    (historyOf(world, node).peers[peer.index]?.togetherAtMs ?? -Infinity) > Math.max(node.startedAtMs, sinceMs + heardWithinMs(world))
+    (historyOf(world, node).peers[peer.index]?.togetherAtMs ?? -Infinity) > Math.max(node.startedAtMs, sinceMs + maxHeardAgeMs(world))
   return group.nodes.every(hasHeard) && isMajority(weightsOf(votes), (voter) => group.voters.has(voter))
 }
 

@@ -13,7 +13,7 @@ import { groupAround } from './group.ts'
 export const TURN_MS = 250
 
 /** The time in which a statement reaches a peer and is acked. */
-export const heardWithinMs = ({ options }: World): number => 4 * options.timings.heartbeatMs
+export const maxHeardAgeMs = ({ options }: World): number => 4 * options.timings.heartbeatMs
 
 export function historyOf({ observer }: World, { index }: SimNode): NodeHistory {
   return (observer.history[index] ??= {
@@ -59,11 +59,11 @@ function recordPeers(world: World, node: SimNode, history: NodeHistory): void {
   const { nowMs } = world.timeline
   const { permitMs, detectMs, clockRateError } = node.state?.timings ?? node.timings
   history.cutOffSinceMs = isCutOff(world, node) ? Math.min(history.cutOffSinceMs, nowMs) : Infinity
-  const hasLostMajority = nowMs - history.cutOffSinceMs > permitMs / (1 - clockRateError) + heardWithinMs(world)
+  const hasLostMajority = nowMs - history.cutOffSinceMs > permitMs / (1 - clockRateError) + maxHeardAgeMs(world)
   for (const other of world.nodes) {
     if (other === node) continue
     const peer = (history.peers[other.index] ??= { togetherAtMs: -Infinity, reachedAtMs: -Infinity, outageAtMs: -Infinity })
-    if (areTogether(world, node, other, heardWithinMs(world))) peer.togetherAtMs = nowMs
+    if (areTogether(world, node, other, maxHeardAgeMs(world))) peer.togetherAtMs = nowMs
     if (mayReach(world, other.index, node.index)) peer.reachedAtMs = nowMs
     else if (hasLostMajority && history.cutOffSinceMs - peer.togetherAtMs <= detectMs) peer.outageAtMs = nowMs
   }
@@ -91,5 +91,5 @@ function recordGrace(world: World, node: SimNode, history: NodeHistory): void {
   const isAcked = isMajority(votesOf(membership), (voter) => !voter.startsWith('witness/') && voters?.has(voter) === true)
   grace.sinceMs = !isAcked ? Infinity : wantedMs === grace.wantedMs ? Math.min(grace.sinceMs, nowMs) : nowMs
   grace.wantedMs = wantedMs
-  grace.grantedMs = nowMs - grace.sinceMs >= heardWithinMs(world) ? wantedMs : Math.min(wantedMs, grace.grantedMs)
+  grace.grantedMs = nowMs - grace.sinceMs >= maxHeardAgeMs(world) ? wantedMs : Math.min(wantedMs, grace.grantedMs)
 }

@@ -146,8 +146,8 @@ function turnabout(draft: Draft): number {
   const first = random.pick(rooms)
   const second = random.pick(rooms.filter((room) => room !== first))
   const backAfterMs = random.integer(3_500, 6_500)
-  const againAfterMs = backAfterMs + random.integer(2_500, 9_000)
-  const forMs = againAfterMs + random.integer(4_000, 10_000)
+  const secondAfterMs = backAfterMs + random.integer(2_500, 9_000)
+  const forMs = secondAfterMs + random.integer(4_000, 10_000)
   const atMs = Math.round(random.between(draft.startMs, draft.startMs + 6_000))
   clear(
     random,
@@ -182,7 +182,7 @@ function turnabout(draft: Draft): number {
     const away = random.pick(['nowhere', '@others', '@room'])
     if (away !== 'nowhere') strikes.push({ ...when, fault: { kind: 'cut', from: away, to: 'witness', isOneWay: false } })
   }
-  lose(second, atMs + againAfterMs)
+  lose(second, atMs + secondAfterMs)
   if (random.chance(0.6)) planned.push({ atMs: atMs + forMs, fault: { kind: 'heal' } })
   return Math.max(draft.untilMs, atMs + forMs + 500)
 }
