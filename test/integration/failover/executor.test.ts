@@ -86,6 +86,20 @@ describe('the executor of a fence', () => {
     expect(waitsMs.length).toBeGreaterThan(2)
     expect(Math.max(...waitsMs)).toBeLessThanOrEqual(maxMs)
   })
+
+  test('restarts 40 VMs while every fifth call gets a 429, and waits only as long as those ask', async ({ cluster }) => {
+    await runVms(cluster, ...Array.from({ length: 40 }, (_, index) => `vm-${index}`))
+    await cluster.powerOff()
+    const { client, proxy } = await cluster.throughProxy()
+    let calls = 0
+    proxy.set({ answer: { status: 429, retryAfterSeconds: 1 }, appliesTo: () => ++calls % 5 === 0 })
+    const clock: typeof testClock = { ...testClock, sleep: async (ms, signal) => testClock.sleep(Math.min(ms, 50), signal) }
+    const { events, result } = await cluster.failedOver({ client, clock })
+    const waitsMs = events.flatMap((event) => (event.kind === 'api-unavailable' ? [event.retryInMs] : []))
+    expect(result.running).toHaveLength(40)
+    expect(new Set(waitsMs)).toEqual(new Set([1_000]))
+    expect(waitsMs.length).toBeLessThanOrEqual(proxy.requests.filter(({ status }) => status === 429).length)
+  })
 })
 
 describe('a VM that stays down', () => {
