@@ -9,7 +9,7 @@ import { isSameData, named, type Resource, reusing } from './model.ts'
 import { Namespaces } from './namespaces.ts'
 import { NewConnections } from './new-connections.ts'
 import { parseShow, type ShownResource } from './show.ts'
-import { parseStatus } from './status.ts'
+import { parseStatus, StatusParser } from './status.ts'
 
 export interface DrbdConfiguration {
   /** Name or absolute path of drbdsetup. */
@@ -106,6 +106,7 @@ export class LocalDrbd implements Drbd {
   readonly #timer: NodeJS.Timeout
   readonly #listeners = new Set<DrbdListener>()
   readonly #newConnections = new NewConnections()
+  readonly #statusParser = new StatusParser()
   #current: DrbdSnapshot = { kind: 'unknown', reason: 'not read yet' }
   #reading: Wanted | undefined
   #next: Wanted | undefined
@@ -281,7 +282,8 @@ export class LocalDrbd implements Drbd {
   async #status(name?: string): Promise<readonly Resource[]> {
     const { counters } = this.#follower
     const before = counters.copy(name)
-    const resources = parseStatus(await this.#runner.ask('status', name))
+    const text = await this.#runner.ask('status', name)
+    const resources = name === undefined ? this.#statusParser.parse(text) : parseStatus(text)
     return resources.map((resource) => this.#withNodeNames(withCounters(resource, before, counters)))
   }
 

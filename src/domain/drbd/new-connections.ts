@@ -26,7 +26,7 @@ export class NewConnections {
         return nowMs - sinceMs < ADJUST_TIMEOUT_MS ? { ...connection, isBeingSetUp: true as const } : connection
       })
       next.set(resource.name, times)
-      return { ...resource, connections }
+      return connections.some(({ isBeingSetUp }) => isBeingSetUp) ? { ...resource, connections } : resource
     })
     this.#known = next
     return marked

@@ -6,7 +6,7 @@ import { recordingsOf } from '../../../test/support/recordings.ts'
 import { ChangeDetector, parseEvent } from './events2.ts'
 import type { Resource } from './model.ts'
 import { parseShow } from './show.ts'
-import { parseStatus } from './status.ts'
+import { parseStatus, StatusParser } from './status.ts'
 
 const [ofLabs, ofFreezeMode] = [recordingsOf('drbd'), recordingsOf('drbd-freeze')]
 
@@ -14,6 +14,18 @@ describe('the recordings', () => {
   const files = [ofLabs, ofFreezeMode].flatMap(filesUnder)
   const statusFiles = files.filter((file) => file.endsWith('.json') && !basename(file).startsWith('show') && !file.endsWith('latency.json'))
   const eventFiles = files.filter((file) => /events2.*\.txt$/.test(basename(file)))
+
+  test('are parsed again only if more than the I/O counters changed', () => {
+    const parser = new StatusParser()
+    for (const file of statusFiles) {
+      const text = readFileSync(file, 'utf8')
+      const parsed = parser.parse(text)
+      expect(parsed, file).toEqual(parseStatus(text))
+      expect(parser.parse(text.replace(/("(?:written|sent|upper-pending)": *)/g, (key) => `${key}7`)), file).toBe(parsed)
+      const changed = text.replace(/("out-of-sync": *)/g, (key) => `${key}7`)
+      expect(parser.parse(changed), file).toEqual(parseStatus(changed))
+    }
+  })
 
   test('are all present', () => {
     expect(statusFiles.length).toBeGreaterThan(500)
