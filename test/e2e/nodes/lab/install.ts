@@ -26,6 +26,9 @@ const config = {
   },
 }
 
+/** The control plane runs on the host, outside the virtual nodes. Earlier charts do not have this value. */
+export const CONTROL_PLANE = `--set 'controlPlane.etcd={outside},controlPlane.apiServers={outside}'`
+
 export function blockWith(part: string, page = PAGE): string {
   const block = allBlocks(page, readFileSync(join(root, page), 'utf8')).find(({ text }) => text.includes(part))
   if (block === undefined) throw new Error(`${page} has no block with "${part}"`)
@@ -56,12 +59,10 @@ export async function installByPage(lab: Lab): Promise<void> {
       : blockWith(part)
     appendFileSync(join(lab.cluster.keeper.directory, 'logs/install.log'), `$ ${part}\n${await type(`${command} ${more}`)}\n`)
   }
-  // The control plane runs on the host, outside the virtual nodes. Earlier charts do not have that value.
-  const controlPlane = PREVIOUS_CHECKOUT ? undefined : { etcd: ['outside'], apiServers: ['outside'] }
-  writeFileSync(join(folder, 'nodes.json'), JSON.stringify({ config, controlPlane }))
+  writeFileSync(join(folder, 'nodes.json'), JSON.stringify({ config }))
   await step('npm install --global')
   await step('check --pre')
-  await step('helm install', '--values nodes.json')
+  await step('helm install', `--values nodes.json ${PREVIOUS_CHECKOUT ? '' : CONTROL_PLANE}`)
   await step('kubectl roomfence status')
   await addWitness(lab)
   await step('helm upgrade')

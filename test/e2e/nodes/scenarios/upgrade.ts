@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { version } from '../../../../src/domain/config/version.ts'
 import { previousVersion } from '../build/previous-release.ts'
-import { blockWith } from '../lab/install.ts'
+import { blockWith, CONTROL_PLANE } from '../lab/install.ts'
 import type { Lab } from '../lab/real-nodes.ts'
 import { agentPage, holdsForAll, mayRun, type NodeScenario } from './state.ts'
 import { prepareOn, undisturbed } from './steps.ts'
@@ -18,7 +18,7 @@ export const upgrade: NodeScenario = {
   name: 'upgrade',
   run: async (lab) => {
     await prepareOn(lab, 'a1')
-    const helmUpgrade = blockWith('helm upgrade', 'docs/upgrade.md').trim()
+    const helmUpgrade = `${blockWith('helm upgrade', 'docs/upgrade.md').trim()} ${CONTROL_PLANE}`
     return undisturbed(lab, async () => {
       await rollOut(lab, helmUpgrade, version())
       const status = await lab.workstation.type('kubectl roomfence status')
