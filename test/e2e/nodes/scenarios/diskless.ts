@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict'
 import type { Machine } from '../lab/machines.ts'
 import type { Lab } from '../lab/real-nodes.ts'
-import { FAST_PING, FREEZE_MODE, inSatellite, setProperties } from '../piraeus/linstor-volumes.ts'
+import { FAST_PING, FREEZE_MODE, inSatellite, linstor, setProperties } from '../piraeus/linstor-volumes.ts'
 import { VMS } from '../vm/disks.ts'
 import { createHolder } from '../vm/vm-workload.ts'
 import { powerOffRoom, prepareDrbdOn, timedFailOver } from './drbd.ts'
-import { inSeconds, machinesIn, type NodeScenario, writingRuns } from './state.ts'
+import { inSeconds, machinesIn, type NodeScenario } from './state.ts'
 import { undisturbed, unfenceAll } from './steps.ts'
 
 const HOLDER = 'migration-source'
@@ -45,7 +45,8 @@ const disklessRemoved: NodeScenario = {
 
 /** Both guests write on b2, in freeze mode. */
 export async function prepareDiskless(lab: Lab): Promise<Machine> {
-  if (!writingRuns(lab).some(({ node }) => node === 'b2')) await turnOnFreezeMode(lab)
+  const properties = await linstor<Record<string, string>>('controller/properties')
+  if (Object.entries(FREEZE_MODE).some(([key, value]) => properties[key] !== value)) await turnOnFreezeMode(lab)
   const b2 = await prepareDrbdOn(lab, 'b2', true)
   assert.equal((await inSatellite(b2, 'drbdsetup status')).match(/role:Primary\s+disk:Diskless/g)?.length, VMS.length)
   return b2
