@@ -1,4 +1,4 @@
-/** A read-only client for LINSTOR's REST API, which follows no redirects, and the plug-in that waits for a lost controller. Adapter. */
+/** A read-only client for LINSTOR's REST API, which follows no redirects, and the plug-in that waits until an attach can succeed. Adapter. */
 import { isIPv6 } from 'node:net'
 import { Connections, type Tls } from '../../lib/http/connections.ts'
 import { request } from '../../lib/http/request.ts'
@@ -77,7 +77,7 @@ export function linstorAt({ url, secret, timeoutMs = TIMEOUT_MS, maxLength = MAX
 export const linstorPlugin: Plugin = {
   storage: (env) => ({
     drivers: ['linstor.csi.linbit.com'],
-    forFence: ({ nodes }, _client, onChange) => new ControllerRecovery(env, nodes, onChange),
+    forFence: ({ nodes }, _client, onChange) => new AttachReadiness(env, nodes, onChange),
   }),
 }
 
@@ -85,37 +85,49 @@ const POLL_MS = 1_000
 /** An agent has little memory. */
 const RECOVERY_MAX_LENGTH = 8_000_000
 const RECOVERY_TIMEOUT_MS = 5_000
+/** LINSTOR notices a lost satellite after 6 to 7 s, and a room is fenced after about 5 s. */
+const MAX_UNNOTICED_MS = 2_000
+const UNNOTICED_POLL_MS = 200
 
 /**
- * Follows the return of a LINSTOR controller that was lost with the fenced nodes. An attach fails until a new controller runs, and until a
- * satellite has told it the volume's device path, which LINSTOR does not store. A controller that survived is never asked, because it may
- * wait for the dead satellites. Any failure ends the wait for good, as with an API that needs a certificate or a token.
+ * Follows LINSTOR after a fence. Any failure ends the wait for good, as with an API that needs a certificate or a token.
+ *
+ * If the controller was lost, an attach fails until a new one runs, and until a satellite has told it the volume's device path, which
+ * LINSTOR does not store.
+ *
+ * A controller that survived believes for a moment that the fenced nodes still use their volumes. linstor-csi then takes the attach of a
+ * ReadWriteMany volume for a live migration, and leaves `allow-two-primaries` on for good.
  */
-class ControllerRecovery {
+class AttachReadiness {
   readonly #env: Env
   readonly #fenced: readonly string[]
   readonly #poll
-  /** `lost`: its Service has no ready endpoint on a surviving node. A set has the resources without a device path. */
-  #state: 'unread' | 'lost' | ReadonlySet<string> | 'over' = 'unread'
+  /**
+   * `unnoticed`: the controller calls a fenced node online. `lost`: its Service has no ready endpoint on a surviving node. A set has the
+   * resources without a device path.
+   */
+  #state: 'unread' | 'unnoticed' | 'lost' | ReadonlySet<string> | 'over' = 'unread'
 
   constructor(env: Env, fenced: readonly string[], onChange: () => void) {
     this.#env = env
     this.#fenced = fenced
     const update = async (): Promise<void> => {
-      const wasWaiting = this.#state !== 'unread'
-      this.#state = await this.#read().catch((error: unknown) => {
-        env.log[wasWaiting ? 'info' : 'debug']({ error }, 'cannot learn the state of LINSTOR, so no restart waits for it')
+      const next = await this.#read().catch((error: unknown) => {
+        env.log[this.#state === 'unread' ? 'debug' : 'info']({ error }, 'cannot learn the state of LINSTOR, so no restart waits for it')
         return 'over' as const
       })
-      if (wasWaiting && this.#state !== 'lost') onChange()
+      const wasWaiting = this.#state !== 'unread'
+      this.#state = next
+      if (wasWaiting && next !== 'lost') onChange()
     }
     this.#poll = new Poll(update, { nowMs: env.nowMs, everyMs: POLL_MS, onError: () => {} })
     this.#poll.runIfDue()
   }
 
-  readonly attachObstacle = (handle: string): string | undefined => {
+  readonly attachObstacle = (handle: string, isMultiNode: boolean): string | undefined => {
     const state = this.#state
     if (state === 'unread' || state === 'over') return undefined
+    if (state === 'unnoticed') return isMultiNode ? 'LINSTOR has not noticed the loss yet, and would allow two Primaries' : undefined
     this.#poll.runIfDue()
     if (state === 'lost') return "LINSTOR's controller is not running on a surviving node"
     return state.has(resourceOfHandle(handle)) ? "no satellite has reported it to LINSTOR's new controller" : undefined
@@ -133,7 +145,7 @@ class ControllerRecovery {
     if (new Set(slices.map(({ namespace }) => namespace)).size !== 1) return 'over'
     const [url] = slices.flatMap(({ urls }) => urls)
     if (url === undefined) return 'lost'
-    if (this.#state === 'unread') return 'over'
+    if (this.#state === 'unread') return this.#untilNoticed(url).then(() => 'over')
     const { ask, close } = linstorAt({ url, timeoutMs: RECOVERY_TIMEOUT_MS, maxLength: RECOVERY_MAX_LENGTH })
     const view = await ask('view/resources').finally(close)
     const replicas = listAt(view).filter(
@@ -142,6 +154,20 @@ class ControllerRecovery {
     const isReported = (replica: unknown): boolean => listAt(replica, 'volumes').some((volume) => textAt(volume, 'device_path') !== '')
     const byResource = Map.groupBy(replicas, (replica) => textAt(replica, 'name'))
     return new Set([...byResource].flatMap(([name, ofIt]) => (ofIt.some(isReported) ? [] : [name])))
+  }
+
+  /** It asks only for the nodes. Other requests may wait for the dead satellites. */
+  async #untilNoticed(url: string): Promise<void> {
+    const { nowMs, sleep, signal } = this.#env
+    const untilMs = nowMs() + MAX_UNNOTICED_MS
+    const isUnnoticed = (node: unknown): boolean =>
+      this.#fenced.includes(textAt(node, 'name')) && textAt(node, 'connection_status') === 'ONLINE'
+    while (nowMs() < untilMs && !signal.aborted) {
+      const { ask, close } = linstorAt({ url, timeoutMs: Math.ceil(untilMs - nowMs()), maxLength: RECOVERY_MAX_LENGTH })
+      if (!listAt(await ask('nodes').finally(close)).some(isUnnoticed)) return
+      this.#state = 'unnoticed'
+      await sleep(Math.min(UNNOTICED_POLL_MS, untilMs - nowMs()), signal)
+    }
   }
 
   /** The pod of a lost node stays ready until it is deleted. */

@@ -34,16 +34,16 @@ test.for(['linstor-controller', 'linstor-csi-controller'])(
 
 /** An agent's own coordinator loses the VM `db`. LINSTOR's Service has its endpoint on `controllerNode`. */
 async function loseRoom(cluster: Cluster, controllerNode: string | undefined) {
-  const linstor = { status: 200, devicePath: undefined as string | undefined, requests: 0 }
-  const server = createServer((_request, response) => {
+  const linstor = { status: 200, devicePath: undefined as string | undefined, requests: [] as (string | undefined)[] }
+  const server = createServer(({ url }, response) => {
     const name = 'vol-db'
     const replicas = [
       { name, node_name: 'a1', volumes: [{ device_path: linstor.devicePath }] },
       { name, node_name: 'a2', flags: ['DISKLESS', 'TIE_BREAKER'], volumes: [{ device_path: '/dev/drbd1000' }] },
       { name, node_name: 'b1', volumes: [{ device_path: '/dev/drbd1000' }] },
     ]
-    linstor.requests += 1
-    response.writeHead(linstor.status).end(JSON.stringify(replicas))
+    linstor.requests.push(url)
+    response.writeHead(linstor.status).end(JSON.stringify(url === '/v1/nodes' ? [] : replicas))
   }).listen(0, '127.0.0.1')
   await once(server, 'listening')
   const slice = (nodeName: string) => ({
@@ -88,7 +88,7 @@ test('a VM restarts as soon as the new controller refuses to answer', async ({ c
   linstor.status = 401
   moveController()
   await restarts()
-  expect(linstor.requests).toBe(1)
+  expect(linstor.requests).toHaveLength(1)
 })
 
 test('a VM restarts as soon as a second namespace has a Service of that name', async ({ cluster }) => {
@@ -99,10 +99,10 @@ test('a VM restarts as soon as a second namespace has a Service of that name', a
 })
 
 test.for([
-  ['survived', 'a1'],
-  ['has no Service in the cluster', undefined],
-])('a VM restarts at once, and LINSTOR is not asked, if the controller %s', async ([, node], { cluster }) => {
+  ['survived and has noticed the loss', 'a1', ['/v1/nodes']],
+  ['has no Service in the cluster', undefined, []],
+] as const)('a VM restarts at once if the controller %s', async ([, node, requests], { cluster }) => {
   const { linstor, restarts } = await loseRoom(cluster, node)
   await restarts()
-  expect(linstor.requests).toBe(0)
+  await expect.poll(() => linstor.requests).toEqual(requests)
 })

@@ -43,5 +43,5 @@ export type DataGate = (
   volumes: readonly VolumeName[],
 ) => YesOrNo<'isOpen', { readonly note?: string | undefined }, { readonly isPending?: boolean }>
 
-/** Why an attach of this volume is certain to fail at the moment. Undefined if it may succeed, or if that is not known. */
-export type AttachObstacle = (volume: VolumeName) => string | undefined
+/** Why an attach of this volume would fail or do harm at the moment. Undefined if it would not, or if that is not known. */
+export type AttachObstacle = (volume: VolumeName, isMultiNode: boolean) => string | undefined
