@@ -1,4 +1,4 @@
-/** Removes our taints and network fences from nodes that are no longer fenced. */
+/** Finishes what is left of fences that are over: our taints, network fences, and Manual VMs that were not started. */
 import { nodeId, type NodeId } from '../../consensus/protocol/ids.ts'
 import { memberOf, type Membership } from '../../consensus/protocol/membership.ts'
 import { listNodes } from '../../lib/kubernetes/node.ts'
@@ -6,6 +6,7 @@ import type { Env } from '../env.ts'
 import { excludedIn, fenceId } from '../failover/fence/names.ts'
 import { isAnyClosed, type NetworkFence } from '../failover/fence/network-fence.ts'
 import { fencedEpoch, isOurs } from '../failover/fence/taints.ts'
+import { startLeftoverManual } from './manual-vms.ts'
 import { finishUnfence, ownNetworkFences } from './unfence.ts'
 
 /** The epoch of each node's last network fence. Objects of an earlier installation have no epoch, and terminating ones are ignored. */
@@ -48,10 +49,12 @@ export class Leftovers {
     const { membership } = state().durable
     if (!isCoordinator || !membership || configuration.isDryRun || nowMs() < this.#dueAtMs) return
     this.#dueAtMs = nowMs() + INTERVAL_MS
-    this.remove(membership).catch((error: unknown) => {
-      log.debug({ error }, 'cannot check the Nodes for leftover taints')
+    const onError = (error: unknown): void => {
+      log.debug({ error }, 'cannot check for leftovers of fences')
       this.expect()
-    })
+    }
+    this.remove(membership).catch(onError)
+    if (membership.members.some(({ lastFence }) => lastFence > 0)) startLeftoverManual(this.#env, membership).catch(onError)
   }
 
   /** Leftovers remain if an agent died during an un-fence, or after an API server rollback. Taints of unknown epochs are kept. */

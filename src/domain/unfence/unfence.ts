@@ -2,20 +2,12 @@
 import { type ClusterId, type Epoch, nodeId, type NodeId } from '../../consensus/protocol/ids.ts'
 import type { YesOrNo } from '../../consensus/protocol/reasons.ts'
 import type { CallOptions, KubeClient } from '../../lib/kubernetes/client.ts'
-import { ignoring, isKubeError, isTransient, KubeError } from '../../lib/kubernetes/errors.ts'
+import { ignoring, isTransient, KubeError } from '../../lib/kubernetes/errors.ts'
 import { type EventRecorder, nodeSubject } from '../../lib/kubernetes/events.ts'
-import {
-  type VirtualMachineInstanceView,
-  virtualMachineInstanceView,
-  type VirtualMachineView,
-  virtualMachineView,
-} from '../../lib/kubernetes/kubevirt.ts'
-import { nameOf, paths } from '../../lib/kubernetes/resources.ts'
-import type { Clock } from '../../lib/time/clock.ts'
-import { isStartUnderWay } from '../failover/executor/execute-step.ts'
+import { nameOf } from '../../lib/kubernetes/resources.ts'
 import { refusalReason } from '../failover/executor/rbac.ts'
 import { readFence, writeFenceStatus } from '../failover/fence/fence-object.ts'
-import type { FenceStatus, RecordedUnfence, VmRecord } from '../failover/fence/fence.ts'
+import type { FenceStatus, RecordedUnfence } from '../failover/fence/fence.ts'
 import { fenceId } from '../failover/fence/names.ts'
 import {
   isUnblocked,
@@ -26,17 +18,15 @@ import {
   networkFenceOf,
 } from '../failover/fence/network-fence.ts'
 import type { FencedIn } from '../failover/fence/taints.ts'
-import { isFinal, STOPPING_PHASE } from '../failover/plan/vm.ts'
 import { releaseNode, writeReply } from './annotations.ts'
 import { checkUnfence, type FailedCheck } from './checks.ts'
 import { type FactsInput, readFacts } from './facts.ts'
+import { startUnstartedManual, unstartedManual } from './manual-vms.ts'
 
 /** A driver takes a second or so. */
 const STORAGE_RETRY_MS = 1_000
 /** A longer wait is reported. Without a running driver controller, CSI-Addons writes no status. */
 const SLOW_STORAGE_MS = 10_000
-/** The kubelet of a node that came back reports its dead pods with its first status; this is for a slow one. */
-const KILL_REPORT_TIMEOUT_MS = 30_000
 
 export interface UnfenceInput extends FactsInput {
   /** Who requested it. */
@@ -217,75 +207,6 @@ async function writeRejection(input: UnfenceInput, checks: readonly FailedCheck[
     }
   }
   await events.settled()
-}
-
-// After an un-fence, starts Manual VMs that the fence killed and did not restart. KubeVirt restarts all other kinds (docs/protocol/operator.md).
-
-/** Skipped and settled workloads are excluded. */
-export const unstartedManual = (workloads: readonly VmRecord[], nodes: ReadonlySet<string>): readonly VmRecord[] =>
-  workloads.filter(
-    ({ kind, runStrategy, state, phaseBefore, startAsked, node }) =>
-      kind === 'VirtualMachine' &&
-      runStrategy === 'Manual' &&
-      nodes.has(node) &&
-      (state === 'held' || state === 'waiting' || state === 'ordered') &&
-      phaseBefore !== '' &&
-      // Exclude VMs that an operator was stopping.
-      phaseBefore !== STOPPING_PHASE &&
-      !isFinal(phaseBefore) &&
-      !startAsked,
-  )
-
-/** `later`: the kubelet has not reported yet that the instance was killed. */
-export function judgeUnstarted(
-  { uid }: VmRecord,
-  vm: VirtualMachineView | undefined,
-  vmi: VirtualMachineInstanceView | undefined,
-): 'start' | 'later' | 'leave' {
-  if (vm === undefined || vm.isTerminating || vm.runStrategy !== 'Manual' || vm.stateChanges.length > 0) return 'leave'
-  if (vmi === undefined) return 'start'
-  if (vmi.uid !== uid || vmi.isTerminating || vmi.phase === 'Succeeded') return 'leave'
-  return vmi.phase === 'Failed' ? 'start' : 'later'
-}
-
-const LOOK_EVERY_MS = 1_000
-
-/** @returns the names of those that were started. Gives up after `KILL_REPORT_TIMEOUT_MS`: what has not failed by then was never killed. */
-async function startUnstartedManual(
-  client: KubeClient,
-  left: readonly VmRecord[],
-  clock: Clock,
-  signal: AbortSignal,
-): Promise<readonly string[]> {
-  const started: string[] = []
-  let open = left
-  for (const untilMs = clock.nowMs() + KILL_REPORT_TIMEOUT_MS; open.length > 0 && !signal.aborted && clock.nowMs() < untilMs; ) {
-    const later: VmRecord[] = []
-    for (const workload of open) {
-      const verdict = await judgeNow(client, workload, signal)
-      if (verdict === 'later') later.push(workload)
-      if (verdict !== 'start') continue
-      try {
-        await client.putSubresource(paths.startVirtualMachine(workload.namespace, workload.name), {}, { signal })
-        started.push(`${workload.namespace}/${workload.name}`)
-      } catch (error) {
-        // Started meanwhile by somebody else, or gone.
-        if (!isStartUnderWay(error) && !isKubeError(error, 'conflict', 'not-found')) throw error
-      }
-    }
-    open = later
-    if (open.length > 0) await clock.sleep(LOOK_EVERY_MS, signal)
-  }
-  return started
-}
-
-async function judgeNow(client: KubeClient, workload: VmRecord, signal: AbortSignal): Promise<ReturnType<typeof judgeUnstarted>> {
-  const { namespace, name } = workload
-  const vm = await client.get(paths.virtualMachine(namespace, name), { signal }).then(virtualMachineView, ignoring('not-found'))
-  const vmi = await client
-    .get(paths.virtualMachineInstance(namespace, name), { signal })
-    .then(virtualMachineInstanceView, ignoring('not-found'))
-  return judgeUnstarted(workload, vm, vmi)
 }
 
 // Unblocks un-fenced nodes at their storage. A NetworkFence is deleted only after the driver has confirmed.

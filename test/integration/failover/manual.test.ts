@@ -3,6 +3,8 @@ import { expect } from 'vitest'
 import { migrationManifest } from '../../../src/domain/migration/progress.ts'
 import type { UnfenceEvent } from '../../../src/domain/unfence/unfence.ts'
 import { textAt } from '../../../src/lib/kubernetes/reading.ts'
+import { createCoordinator } from '../../support/coordinator.ts'
+import { fencing, first, unfencing } from '../../support/protocol-states.ts'
 import { LOST_ROOM, SURVIVING_ROOM } from './harness/backend.ts'
 import { type Cluster, test } from './harness/cluster.ts'
 import { runVms, staleVolume } from './harness/objects.ts'
@@ -45,6 +47,23 @@ test.for([
   expect(await cluster.unfence(committed, { onProgress: (event) => progress.push(event) })).toMatchObject({ outcome: 'unfenced' })
   expect(progress.filter(({ kind }) => kind === 'vm-started' || kind === 'api-unavailable')).toMatchObject([{ vm: 'vms/manual' }])
   expect((await cluster.vmiRuns('manual', LOST_ROOM)).metadata.uid).not.toBe(before?.metadata.uid)
+})
+
+test('leftover-manual-starts: the coordinator starts a Manual VM whose un-fence was interrupted', async ({ cluster }) => {
+  const [before] = await runVms(cluster, manual)
+  await killOnFencedNode(cluster)
+  const { committed, failover, events, done } = cluster.failover({ dataGate: staleVolume('manual') })
+  await cluster.until('it is held', () => events.some(({ kind }) => kind === 'blocked'))
+  failover.stop()
+  await done
+  let membership = first
+  while (membership.epoch < committed.epoch) membership = unfencing(fencing(membership, 'b1', 'b2'), 'b1', 'b2')
+  const { coordinator, stop } = createCoordinator(cluster.standIns, membership)
+  cluster.onEnd(stop)
+  await cluster.until('it has a new instance', () => {
+    coordinator.review()
+    return ![undefined, before?.metadata.uid].includes(instanceOf(cluster)?.metadata.uid)
+  })
 })
 
 test('a Manual VM is started again if the target of its post-copy migration is lost', async ({ cluster }) => {

@@ -374,6 +374,9 @@ export const mutations: readonly Mutation[] = [
       "for (const { metadata } of (await client.list('/api/v1/pods', { project: (pod) => pod as any, signal })).items)\n        if (metadata.ownerReferences?.[0]?.kind === 'ReplicaSet')\n          await client.delete('/api/v1/namespaces/' + metadata.namespace + '/pods/' + metadata.name, { uid: metadata.uid, gracePeriodSeconds: 0 })\n      const fence = await readFence(client, fenceId(input.lastFence))\n      const manual",
     ],
   }),
+  ...inFile('src/domain/unfence/leftovers.ts', {
+    'leftover-manual-starts': ['', 'lastFence > 0)', 'lastFence < 0)'],
+  }),
   ...inFile('src/domain/unfence/facts.ts', {
     'flapping-waits': [
       'readFacts',

@@ -4,7 +4,7 @@
  */
 import { coordinator } from '../../../consensus/protocol/contact.ts'
 import type { NodeId } from '../../../consensus/protocol/ids.ts'
-import { fencedNodes, memberOf, type Membership } from '../../../consensus/protocol/membership.ts'
+import { fencedNodes, type Member, memberOf, type Membership } from '../../../consensus/protocol/membership.ts'
 import { confirmerOf, nodeProof } from '../../../consensus/protocol/proof.ts'
 import type { ReturnPolicy } from '../../../consensus/protocol/rejoin.ts'
 import { hasPermit, isReliable } from '../../../consensus/protocol/running.ts'
@@ -26,11 +26,15 @@ export interface CoordinatorPorts extends FailoverPorts, UnfencingPorts {
 
 const NO_EPOCHS: ReadonlySet<number> = new Set()
 
-/** A node was un-fenced, or has the taint of a fence that never came: it cancelled its shutdown, or overruled a false confirmation. */
-const leavesTaints = (now: Membership, before: Membership | undefined): boolean =>
-  now.cause.kind === 'no-op' ||
-  (now.cause.kind === 'forced' && now.cause.overrules !== undefined) ||
-  (before !== undefined && fencedNodes(before).some((node) => memberOf(now, node)?.standing !== 'fenced'))
+/** A node's fence has ended or was replaced. Or it has the taint of a fence that never came: it cancelled its shutdown, or overruled a false confirmation. */
+function hasLeftovers(now: Membership, before: Membership | undefined): boolean {
+  const hasEnded = ({ node, standing, lastFence }: Member): boolean => {
+    const member = memberOf(now, node)
+    return standing === 'fenced' && (member?.standing !== 'fenced' || member.lastFence !== lastFence)
+  }
+  const { cause } = now
+  return cause.kind === 'no-op' || (cause.kind === 'forced' && cause.overrules !== undefined) || before?.members.some(hasEnded) === true
+}
 
 export class Coordinator {
   readonly failovers: Failovers
@@ -88,7 +92,7 @@ export class Coordinator {
   /** Starts the new epoch's fence at once, and stops the failovers that it ends. */
   onLearned(membership: Membership, before: Membership | undefined, evidence?: FenceEvidence): void {
     this.failovers.onLearned(membership, evidence)
-    if (leavesTaints(membership, before)) this.#unfencing.expectLeftovers()
+    if (hasLeftovers(membership, before)) this.#unfencing.expectLeftovers()
     this.review()
   }
 
