@@ -112,7 +112,9 @@ export function remember(memory: ReplicaMemory, reading: Reading): ReplicaMemory
   const writer = hasReturned ? 'returned' : writers.length > 0 ? 'connected' : undefined
   for (const connection of resource.connections) {
     const { peer, connectionState } = connection
-    const known = memory.get(peer) ?? (connectionState === 'Connected' ? NOTHING_KNOWN : undefined)
+    // Any replica that is away at the writer's return may miss its writes, also one that this agent has never seen.
+    const isRemembered = connectionState === 'Connected' || (hasReturned && !isDisklessPeer(connection))
+    const known = memory.get(peer) ?? (isRemembered ? NOTHING_KNOWN : undefined)
     if (known === undefined) continue
     const end = connectionState === 'Connected' ? whileConnected(known, peer, reading) : whileAway(known, peer, reading)
     const isReported = reading.statementOf(peer)?.isSkipped === true
@@ -237,6 +239,8 @@ export const isSameMemory = (a: ReplicaMemory, b: ReplicaMemory): boolean =>
       isTrusted(after) === isTrusted(before) &&
       isConfirmed(after) === isConfirmed(before) &&
       after.gap === before.gap &&
+      // Its end needs no write of its own.
+      (after.writerReturn === undefined || before.writerReturn !== undefined) &&
       after.hasPeerFreezeMode === before.hasPeerFreezeMode &&
       after.hasDiverged === before.hasDiverged &&
       after.absentClients?.length === before.absentClients?.length &&

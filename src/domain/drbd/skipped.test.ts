@@ -62,6 +62,18 @@ describe('a write of a returning diskless node that reached one of two connected
     expect(gapAfter([inSync, complete], false, new Map())).toBe('peer')
   })
 
+  test('is also reported by an agent that restarted after the return of the writer, but only for a minute', () => {
+    const saved = rebooted(keptAfter(...writerReturns(inSync))).memory.get(inSync.name) ?? new Map()
+    const memory = new Map([...saved].map(([peer, known]) => [peer, { ...known, lostAtMs: undefined }]))
+    const minuteLater = [...Array.from({ length: 62 }, () => inSync), complete]
+    expect([gapAfter([inSync, complete], false, memory), gapAfter(minuteLater, false, memory)]).toEqual(['peer', undefined])
+  })
+
+  test('is also reported for a replica that the agent first saw as a resync target, if that was away at the return of the writer', () => {
+    const source = withB1({}, { replicationState: 'SyncSource', peerDiskState: 'Inconsistent', outOfSyncKib: 276 })
+    expect(gapAfter([marked(276), source, inSync, complete], false, new Map())).toBe('peer')
+  })
+
   test('is reported if the writer returned during a resync, by its source or by its target', () => {
     const source = withB1({}, { replicationState: 'SyncSource', peerDiskState: 'Inconsistent', outOfSyncKib: 276 })
     const target: Resource = { ...inSync, volumes: inSync.volumes.map((one) => ({ ...one, diskState: 'Inconsistent' })) }

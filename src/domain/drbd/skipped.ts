@@ -28,6 +28,7 @@ export interface GapMemory {
   readonly ownResyncs?: number
   readonly peerResyncs?: number
   readonly markedKib?: number
+  /** Only its presence is persisted. */
   readonly writerReturn?: WriterReturn | undefined
   /** Since when this end has waited for the bitmap of a peer that is only Consistent. Not persisted. */
   readonly stuckSinceMs?: number | undefined
@@ -42,6 +43,9 @@ interface WriterReturn {
   /** The peer has been away ever since. */
   readonly isAlone: boolean
 }
+
+/** For a new process. The time and the marks count from its first reading. */
+export const SAVED_WRITER_RETURN: WriterReturn = { atMs: Infinity, markedKib: Infinity, isAlone: true }
 
 export interface GapReading {
   /** The peer reports that it skipped this replica. */
@@ -126,7 +130,7 @@ function writerReturnAfter(known: GapMemory, connection: Connection, markedKib: 
   const last = isNew ? { atMs: nowMs, markedKib: known.markedKib ?? markedKib, isAlone: true } : known.writerReturn
   const isAlone = last?.isAlone === true && isAway
   // DRBD marks a block seconds after its write, so the time counts from the peer's return.
-  const atMs = isAway ? nowMs : (last?.atMs ?? -Infinity)
+  const atMs = isAway ? nowMs : Math.min(nowMs, last?.atMs ?? -Infinity)
   if (last === undefined || nowMs - atMs > WRITER_RETURN_MS) return undefined
   return { atMs, markedKib: writer === undefined && !isAlone ? markedKib : Math.min(last.markedKib, markedKib), isAlone }
 }

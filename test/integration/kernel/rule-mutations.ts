@@ -156,10 +156,18 @@ export const ruleMutations = [
   }),
   ...caughtBy('src/domain/drbd/skipped.test', 'domain/drbd/skipped.ts', {
     "reading.writer === 'returned' || ": '',
+    'Math.min(nowMs, last?.atMs ?? -Infinity)': '(last?.atMs ?? -Infinity)',
     'isIncomplete || (isTarget': '(isTarget && false',
     '!isDisklessPeer(one)).length > 1': '!isDisklessPeer(one)).length > 9',
     'isCurrent(peer))': 'false)',
     'sources.find(({ peer }) => due.includes(peer))': 'sources.find(({ peer }) => due.includes(peer) || isCurrent(peer))',
+  }),
+  ...caughtBy('src/domain/drbd/skipped.test', 'domain/drbd/memory.ts#remember', { '(hasReturned &&': '(false &&' }),
+  ...caughtBy('src/domain/drbd/skipped.test', 'domain/drbd/replicas/stored-replicas.ts#peerAsJson', { 'hasWriterReturned: true': '' }),
+  ...caughtBy('src/domain/storage/linstor.test', 'domain/storage/linstor.ts#AttachReadiness', { 'return isMultiNode ?': 'return false ?' }),
+  ...caughtBy('src/domain/unfence/manual-vms.test', 'domain/unfence/manual-vms.ts#leftoverManual', {
+    "&& proof !== ''": '',
+    'member.lastFence > spec.epoch &&': '',
   }),
   ...caughtBy(NEXT_STEP, 'domain/drbd/tie-breaker.ts#planTieBreakerLeaving', { 'leaving.has(one.peer)': 'false' }),
   ...caughtBy(NEXT_STEP, 'domain/drbd/removal.ts#mayBeRemoved', {

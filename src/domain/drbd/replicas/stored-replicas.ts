@@ -3,7 +3,7 @@ import type { BootId } from '../../../consensus/protocol/ids.ts'
 import { fieldsOf, textField, wholeField } from '../../../lib/disk/state-file.ts'
 import type { FrozenWriter } from '../frozen-writers.ts'
 import { isConfirmed, isTrusted, type PeerMemory, type ReplicaMemory } from '../memory.ts'
-import { gaps } from '../skipped.ts'
+import { gaps, SAVED_WRITER_RETURN } from '../skipped.ts'
 
 /** By resource and peer: the number of an epoch. */
 export type EpochsOfPeers = ReadonlyMap<string, ReadonlyMap<string, number>>
@@ -129,6 +129,7 @@ function peerMemoryOf(wasUpToDate: boolean, end: unknown, zeroMs: number | undef
     isClient: fields?.['isClient'] === true,
     ...(fields?.['hasPeerFreezeMode'] === true && { hasPeerFreezeMode: true }),
     gap: gaps.find((gap) => gap === fields?.['gap']),
+    ...(fields?.['hasWriterReturned'] === true && { writerReturn: SAVED_WRITER_RETURN }),
     ...(fields?.['hasDiverged'] === true && { hasDiverged: true }),
     ...(Array.isArray(fields?.['absentClients']) && { absentClients: fields['absentClients'].map(String) }),
   }
@@ -195,13 +196,14 @@ const objectOf = <T, U>(map: ReadonlyMap<string, T>, convert: (value: T) => U): 
   Object.fromEntries([...map].map(([key, value]) => [key, convert(value)]))
 
 function peerAsJson(known: PeerMemory, boot: Boot): unknown {
-  const { lostAtMs, hasPeerFreezeMode, isClient, gap, hasDiverged, absentClients } = known
+  const { lostAtMs, hasPeerFreezeMode, isClient, gap, writerReturn, hasDiverged, absentClients } = known
   return {
     isVouched: isConfirmed(known),
     // JSON has no Infinity: it writes null.
     lostAtMs: lostAtMs === undefined ? undefined : lostAtMs + boot.zeroMs,
     ...(isClient ? { isClient } : {}),
     ...(gap && { gap }),
+    ...(writerReturn && { hasWriterReturned: true }),
     ...(hasPeerFreezeMode === true && { hasPeerFreezeMode }),
     ...(hasDiverged && { hasDiverged }),
     ...(absentClients && { absentClients }),

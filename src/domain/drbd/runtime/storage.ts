@@ -343,7 +343,11 @@ export class StorageRuntime {
     this.#paused = names.join()
     onPausedVolumes()
     if (names.length === 0) log.info({}, 'no pod is paused for a thawed volume any more')
-    else log.warn({ resources: names }, `pausing the pods of ${names.join(', ')}: a snapshot or another program lifts DRBD's freeze`)
+    else
+      log.warn(
+        { resources: names },
+        `pausing the pods of ${names.join(', ')}: DRBD's freeze ends without their replica, as after a snapshot`,
+      )
   }
 
   #mayContinueWithout(resource: string, peer: string): boolean {
