@@ -46,7 +46,10 @@ export function stallsText(stalls: readonly Stall[]): string {
 
 function incidentText(incident: Incident): string {
   const { fences, subject, cause, startedAt, unfenced, stalls } = incident
-  const end = unfenced ? `, and un-fenced by ${unfenced.by} at ${timeText(unfenced.at)}` : ' and is fenced'
+  const standing = fences.filter((fence) => !fence.unfenced)
+  const still =
+    standing.length === fences.length ? ' and is fenced' : `; still fenced: ${standing.map((fence) => fence.subject).join(', ')}`
+  const end = unfenced ? `, and un-fenced by ${unfenced.by} at ${timeText(unfenced.at)}` : still
   const what = `${subject} was ${cause === 'loss' ? 'lost' : 'stopped in order'} at ${timeText(startedAt)}${end}`
   return `${what} (${fences.map(({ fence }) => fence).join(', ')}). ${countsText(incident)} ${stallsText(stalls)}`.trimEnd()
 }

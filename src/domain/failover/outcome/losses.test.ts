@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest'
 import { at, instanceOf, liveOf, lostFence, vmOf } from '../../../../test/support/lost-vms.ts'
+import { incidentLines } from '../../../report/conditions/vm-lines.ts'
 import type { EarlyVm, Fence, OperatorAction, Stall } from '../fence/fence.ts'
 import { actionsDuring, earlyVms, stallsDuring } from './fence-report.ts'
 import { lossesOf } from './losses.ts'
@@ -26,6 +27,11 @@ const incidentsOf = (...fences: readonly Fence[]) =>
 test('the fences of one maintenance are one incident, which counts each VM once', () => {
   const incidents = incidentsOf(fenceOf(12, 'b1', 0, { vms: ['db', 'web'] }), fenceOf(13, 'b2', 3, { vms: ['web', 'mail'] }))
   expect(incidents).toMatchObject([{ id: 'fence-12', subject: 'b1, b2', counts: { running: 3 } }])
+})
+
+test('an incident that is partly over names the nodes that are still fenced', () => {
+  const [line] = incidentLines(incidentsOf(fenceOf(1, 'b1', 0), fenceOf(2, 'a1', 20, { endsAt: 90 })), 0, false)
+  expect(line).toContain('; still fenced: b1 (fence-1, fence-2)')
 })
 
 test.each([
