@@ -7,6 +7,7 @@ import { LAUNCHER_IMAGE, LAUNCHER_ROOT } from '../build/images.ts'
 import { type Controllers, runControllers } from '../piraeus/controllers.ts'
 import { HAS_TIE_BREAKER, NAMESPACE, PIRAEUS } from '../piraeus/piraeus-folder.ts'
 import { makeBackingDisks, openReplicaRecords } from '../piraeus/replica-records.ts'
+import { publishEndpoint } from '../piraeus/service.ts'
 import { makeSharedDisks, type SharedDisk, VMS } from '../vm/disks.ts'
 import { type GuestRun, openRecords } from '../vm/records.ts'
 import { type Machine, makeMachine } from './machines.ts'
@@ -67,7 +68,10 @@ export async function startLab(systemDisk: string, nodesPerRoom: number, print: 
     places.map((node) => makeMachine({ ...options, sharedDisks: ownDisks.get(node.name) ?? sharedDisks }, node)),
   )
   for (const machine of machines) machine.powerOn()
-  if (PIRAEUS) await cluster.kubectl('create', 'namespace', NAMESPACE)
+  if (PIRAEUS) {
+    await cluster.kubectl('create', 'namespace', NAMESPACE)
+    await publishEndpoint(cluster, machines, stopping.signal)
+  }
   const replicas = ['a1', 'b1'].flatMap((name) => ownDisks.get(name) ?? [])
   const replicated = PIRAEUS ? VMS.map((vm) => openReplicaRecords(replicas.filter((disk) => disk.vm === vm))) : []
   const disks = PIRAEUS ? replicated : sharedDisks.map(openRecords)

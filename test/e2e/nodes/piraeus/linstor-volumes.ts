@@ -39,12 +39,18 @@ export async function linstor<T = unknown>(path: string, body?: unknown, method 
 export const setProperties = (properties: Readonly<Record<string, string>>): Promise<unknown> =>
   linstor('controller/properties', { override_props: properties })
 
+const TWO_PRIMARIES = 'DrbdOptions/Net/allow-two-primaries'
+
+export async function allowsTwoPrimaries(resource: string): Promise<boolean> {
+  const { props } = await linstor<{ props?: Record<string, string> }>(`resource-definitions/${resource}`)
+  return props?.[TWO_PRIMARIES] === 'yes'
+}
+
 /** The remedy of docs/integrations/linstor.md for a replica that DRBD refuses after a cut during a live migration. */
 export async function whileTwoPrimariesAllowed(resource: string, work: () => Promise<unknown>): Promise<void> {
-  const option = 'DrbdOptions/Net/allow-two-primaries'
-  await linstor(`resource-definitions/${resource}`, { override_props: { [option]: 'yes' } }, 'PUT')
+  await linstor(`resource-definitions/${resource}`, { override_props: { [TWO_PRIMARIES]: 'yes' } }, 'PUT')
   await work()
-  await linstor(`resource-definitions/${resource}`, { delete_props: [option] }, 'PUT')
+  await linstor(`resource-definitions/${resource}`, { delete_props: [TWO_PRIMARIES] }, 'PUT')
 }
 
 /** Runs a command in the satellite's container, which has drbd-utils. */

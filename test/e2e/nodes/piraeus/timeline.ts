@@ -6,7 +6,7 @@ import type { Lab } from '../lab/real-nodes.ts'
 import { inSeconds } from '../scenarios/state.ts'
 import { NAMESPACE } from './piraeus-folder.ts'
 
-interface Attachment extends ApiObject {
+export interface Attachment extends ApiObject {
   readonly spec: { readonly nodeName: string; readonly source: { readonly persistentVolumeName: string } }
   readonly status: Record<'attached', boolean> & Partial<Record<'attachError' | 'detachError', { readonly message: string }>>
 }

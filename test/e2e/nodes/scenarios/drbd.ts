@@ -5,7 +5,7 @@ import { betweenRooms } from '../lab/network.ts'
 import type { Lab } from '../lab/real-nodes.ts'
 import { HAS_FREEZE_MODE, HAS_TIE_BREAKER, NAMESPACE } from '../piraeus/piraeus-folder.ts'
 import { watchTimeline } from '../piraeus/timeline.ts'
-import { areOnline, isInSync } from '../piraeus/linstor-volumes.ts'
+import { allowsTwoPrimaries, areOnline, isInSync } from '../piraeus/linstor-volumes.ts'
 import { VMS } from '../vm/disks.ts'
 import { AGENT_PROCESS, agentPage, holdsForAll, inSeconds, machinesIn, type NodeScenario, writingRuns } from './state.ts'
 import { failOver, prepareOn, unfenceAll } from './steps.ts'
@@ -67,6 +67,7 @@ const roomLoss = (name: string, proof = 'storage'): NodeScenario => ({
   run: async (lab) => {
     const lost = await prepareDrbdOn(lab, name)
     const result = await timedFailOver(lab, lost, [proof], () => powerOffRoom(lab, lost))
+    assert.ok(!(await allowsTwoPrimaries('pvc-block')), 'linstor-csi took the failover for a live migration')
     return `${result}; ${await unfenceAll(lab, machinesIn(lab, lost.room))}`
   },
 })

@@ -39,21 +39,25 @@ async function addVolumes(lab: Lab, numbers: readonly number[]): Promise<void> {
   await lab.until('the replicas are in sync', () => isInSync(a1))
 }
 
-/** The agent's log gives the times, so that no polling slows the node. DRBD confirms the result afterwards. */
-async function lastRelease(lab: Lab, count: number, lostAt: Date): Promise<number> {
-  const pod = await lab.cluster.kubectl(
+/** How long after the loss a node's agent thawed or unlocked its volumes. Its log gives the times, so that no polling slows the node. */
+export async function releaseTimesMs({ cluster }: Lab, node: string, lostAt: Date): Promise<readonly number[]> {
+  const pod = await cluster.kubectl(
     'get',
     'pods',
     '-n',
     'roomfence',
     '-o=name',
-    '--field-selector=spec.nodeName=a1,status.phase=Running',
+    `--field-selector=spec.nodeName=${node},status.phase=Running`,
   )
-  const releases = async (): Promise<readonly number[]> =>
-    (await lab.cluster.kubectl('logs', '-n', 'roomfence', pod.trim(), `--since-time=${lostAt.toISOString()}`))
-      .split('\n')
-      .filter((line) => /"command":"(?:unlock|resume-io)","exitCode":0/.test(line))
-      .map((line) => Date.parse((JSON.parse(line) as { readonly time: string }).time) - lostAt.getTime())
+  return (await cluster.kubectl('logs', '-n', 'roomfence', pod.trim(), `--since-time=${lostAt.toISOString()}`))
+    .split('\n')
+    .filter((line) => /"command":"(?:unlock|resume-io)","exitCode":0/.test(line))
+    .map((line) => Date.parse((JSON.parse(line) as { readonly time: string }).time) - lostAt.getTime())
+}
+
+/** DRBD confirms the result afterwards. */
+async function lastRelease(lab: Lab, count: number, lostAt: Date): Promise<number> {
+  const releases = (): Promise<readonly number[]> => releaseTimesMs(lab, 'a1', lostAt)
   await until('all volumes are thawed or unlocked', 120_000, async () => (await releases()).length >= count, 5_000)
   const a1 = lab.machine('a1')
   const status = await inSatellite(a1, 'drbdsetup status')

@@ -3,11 +3,12 @@ import { LAUNCHER_ROOT } from '../build/images.ts'
 import { PREVIOUS_CHECKOUT } from '../build/previous-release.ts'
 import { HAS_FREEZE_MODE, HAS_TIE_BREAKER, PIRAEUS } from '../piraeus/piraeus-folder.ts'
 import { DISKLESS_SCENARIOS } from './diskless.ts'
+import { disklessAttach } from './diskless-attach.ts'
 import { DRBD_SCENARIOS } from './drbd.ts'
 import { agentRestart, kubeletStop, noMajority, otherKubeletRoot } from './harmless.ts'
 import { kubeVirtPowerLoss } from './kubevirt-vm.ts'
 import { manyVolumes } from './many-volumes.ts'
-import { MIGRATIONS } from './two-primaries.ts'
+import { MIGRATIONS, openDuringAdjust } from './two-primaries.ts'
 import { agentHung, agentKilled, hostShutdown, machinePaused, outOfMemory } from './node-faults.ts'
 import { agentStall, restartInMaintenance, switchRestart, switchRestartWithOtherVolume } from './everyday-faults.ts'
 import { powerLoss, taintBaseline } from './power-loss.ts'
@@ -27,7 +28,7 @@ export const MAIN_SCENARIOS = PIRAEUS
 export const ALL_SCENARIOS = [
   ...BASELINES,
   ...(PREVIOUS_CHECKOUT ? [upgrade] : []),
-  ...(HAS_FREEZE_MODE ? [agentStall, switchRestartWithOtherVolume, ...MIGRATIONS, manyVolumes(2), manyVolumes(50)] : []),
+  ...(HAS_FREEZE_MODE ? [agentStall, switchRestartWithOtherVolume, ...MIGRATIONS, openDuringAdjust, manyVolumes(2), manyVolumes(50)] : []),
   agentRestart,
   kubeletStop,
   otherKubeletRoot,
@@ -35,7 +36,7 @@ export const ALL_SCENARIOS = [
   switchRestart,
   restartInMaintenance,
   ...MAIN_SCENARIOS,
-  ...(HAS_TIE_BREAKER ? SITE_SCENARIOS : []),
+  ...(HAS_TIE_BREAKER ? [disklessAttach, ...SITE_SCENARIOS] : []),
   powerLoss(true),
   earlyReturn,
   agentHung,

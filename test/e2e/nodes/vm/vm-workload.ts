@@ -11,21 +11,25 @@ const DISK_ACCESS = {
   file: { command: ['/run-vm', '/disk/disk.img'], volumeMounts: [RUNTIME, { name: 'disk', mountPath: '/disk' }] },
 }
 
-export async function createVmWorkload(client: ApiClient, name: VmName): Promise<void> {
-  const metadata = { name }
-  const labels = { vm: name }
+/** A claim with its PersistentVolume. */
+export async function createClaim(client: ApiClient, name: string, volumeMode: 'Block' | 'Filesystem'): Promise<void> {
   const size = { storage: '32Mi' }
   // KubeVirt needs ReadWriteMany for a live migration, and Piraeus offers that for block volumes.
-  const accessModes = [PIRAEUS && name === 'block' ? 'ReadWriteMany' : 'ReadWriteOnce']
-  const volume = { accessModes, storageClassName: '', volumeMode: name === 'block' ? 'Block' : 'Filesystem' }
+  const accessModes = [PIRAEUS && volumeMode === 'Block' ? 'ReadWriteMany' : 'ReadWriteOnce']
+  const volume = { accessModes, storageClassName: '', volumeMode }
   const volumeName = PIRAEUS ? `pvc-${name}` : name
   const volumeAttributes = { [`${DRIVER}/uses-volume-context`]: 'true', [`${DRIVER}/remote-access-policy`]: 'true' }
   const source = PIRAEUS ? { csi: { driver: DRIVER, volumeHandle: volumeName, volumeAttributes } } : { fc: { wwids: [name] } }
   await client.create('/api/v1/persistentvolumes', { metadata: { name: volumeName }, spec: { ...volume, capacity: size, ...source } })
   await client.create('/api/v1/namespaces/default/persistentvolumeclaims', {
-    metadata,
+    metadata: { name },
     spec: { ...volume, volumeName, resources: { requests: size } },
   })
+}
+
+export async function createVmWorkload(client: ApiClient, name: VmName): Promise<void> {
+  await createClaim(client, name, name === 'block' ? 'Block' : 'Filesystem')
+  const labels = { vm: name }
   const env = [{ name: 'NODE_NAME', valueFrom: { fieldRef: { fieldPath: 'spec.nodeName' } } }]
   const spec = {
     terminationGracePeriodSeconds: 5,
@@ -38,7 +42,7 @@ export async function createVmWorkload(client: ApiClient, name: VmName): Promise
     ],
   }
   await client.create('/apis/apps/v1/namespaces/default/statefulsets', {
-    metadata,
+    metadata: { name },
     spec: { serviceName: name, selector: { matchLabels: labels }, template: { metadata: { labels }, spec } },
   })
 }
