@@ -46,6 +46,8 @@ export interface PeerMemory extends ConnectionIdentity, GapMemory {
   readonly lostAtMs: number | undefined
   /** The peer was diskless when it was last connected. */
   readonly isClient: boolean
+  /** The peer was never connected, and is listed only to watch for skipped writes. The entry ends with its connection. */
+  readonly isUnseen?: true | undefined
   /** The peer last stated freeze mode towards this replica. Unlike its reports, this outlives a blackout. */
   readonly hasPeerFreezeMode?: boolean
   /** Diskless peers without freeze mode that were away at the same time as this peer. They may have written through it. */
@@ -103,6 +105,8 @@ const NOTHING_KNOWN: PeerMemory = {
   isClient: false,
 }
 
+const UNSEEN: PeerMemory = { ...NOTHING_KNOWN, isUnseen: true }
+
 /** The memory after one more reading. A lost connection keeps its last known state. */
 export function remember(memory: ReplicaMemory, reading: Reading): ReplicaMemory {
   const { resource, hasGivenUp } = reading
@@ -112,9 +116,9 @@ export function remember(memory: ReplicaMemory, reading: Reading): ReplicaMemory
   const writer = hasReturned ? 'returned' : writers.length > 0 ? 'connected' : undefined
   for (const connection of resource.connections) {
     const { peer, connectionState } = connection
-    // Any replica that is away at the writer's return may miss its writes, also one that this agent has never seen.
-    const isRemembered = connectionState === 'Connected' || (hasReturned && !isDisklessPeer(connection))
-    const known = memory.get(peer) ?? (isRemembered ? NOTHING_KNOWN : undefined)
+    // Any replica that is away at the writer's return may miss its writes.
+    const unseen = hasReturned && !isDisklessPeer(connection) ? UNSEEN : undefined
+    const known = memory.get(peer) ?? (connectionState === 'Connected' ? NOTHING_KNOWN : unseen)
     if (known === undefined) continue
     const end = connectionState === 'Connected' ? whileConnected(known, peer, reading) : whileAway(known, peer, reading)
     const isReported = reading.statementOf(peer)?.isSkipped === true
@@ -125,10 +129,11 @@ export function remember(memory: ReplicaMemory, reading: Reading): ReplicaMemory
   // A diskless Secondary has no data of its own, and reads only from the replicas that it is connected to.
   const hasHistory = !isDiskless(resource) || resource.role === 'Primary'
   for (const [peer, known] of hasHistory ? memory : [])
-    if (!next.has(peer) && (hasOwnGap(known) || !hasGivenUp(peer, known.isClient))) next.set(peer, whileAway(known, peer, reading))
+    if (!next.has(peer) && !known.isUnseen && (hasOwnGap(known) || !hasGivenUp(peer, known.isClient)))
+      next.set(peer, whileAway(known, peer, reading))
   for (const connection of resource.connections)
     for (const lost of isConnectedUpToDate(connection) && reading.isCurrent !== true ? (reading.lostBy?.(connection.peer) ?? []) : [])
-      if (!next.has(lost)) next.set(lost, NOTHING_KNOWN)
+      next.set(lost, { ...(next.get(lost) ?? NOTHING_KNOWN), isUnseen: undefined })
   for (const [peer, known] of next) if (known.lostAtMs !== undefined) next.set(peer, withAbsentClients(known, next, reading))
   return next
 }
@@ -245,6 +250,7 @@ export const isSameMemory = (a: ReplicaMemory, b: ReplicaMemory): boolean =>
       after.hasDiverged === before.hasDiverged &&
       after.absentClients?.length === before.absentClients?.length &&
       after.isClient === before.isClient &&
+      after.isUnseen === before.isUnseen &&
       after.lostAtMs === before.lostAtMs
     )
   })

@@ -1,9 +1,11 @@
 import { describe, expect, test } from 'vitest'
 import { keptAfter, rebooted } from '../../../test/support/drbd-node.ts'
 import { quietView, readingOf, recordedStatus, remembered } from '../../../test/support/survivor-views.ts'
+import { bootId } from '../../consensus/protocol/ids.ts'
 import { alarmsOf } from './alarms.ts'
 import { type ReplicaMemory, remember } from './memory.ts'
 import type { Connection, PeerVolume, Resource } from './model.ts'
+import { parseKeptReplicas, replicasAsJson } from './replicas/stored-replicas.ts'
 import { hasSkipped, planRepair, type RepairFacts } from './skipped.ts'
 import { planSurvivor } from './survivor.ts'
 
@@ -63,10 +65,24 @@ describe('a write of a returning diskless node that reached one of two connected
   })
 
   test('is also reported by an agent that restarted after the return of the writer, but only for a minute', () => {
-    const saved = rebooted(keptAfter(...writerReturns(inSync))).memory.get(inSync.name) ?? new Map()
-    const memory = new Map([...saved].map(([peer, known]) => [peer, { ...known, lostAtMs: undefined }]))
+    const boot = { id: bootId('same'), zeroMs: 0 }
+    const saved = JSON.stringify(replicasAsJson(keptAfter(...writerReturns(inSync)), boot))
+    const memory = parseKeptReplicas(JSON.parse(saved), boot).memory.get(inSync.name)
     const minuteLater = [...Array.from({ length: 62 }, () => inSync), complete]
     expect([gapAfter([inSync, complete], false, memory), gapAfter(minuteLater, false, memory)]).toEqual(['peer', undefined])
+  })
+
+  test('is not assumed from the blocks that DRBD loads after a boot', () => {
+    const memory = rebooted(keptAfter(...writerReturns(inSync))).memory.get(inSync.name)
+    expect(gapAfter([writerLost(marked(0)), writerLost(marked(276))], false, memory)).toBeUndefined()
+  })
+
+  test('is not held against a replica that was never connected, once LINSTOR has removed it', () => {
+    const removed = { ...away, connections: away.connections.filter(({ peer }) => peer !== 'b1') }
+    const peersAfter = ({ memory }: ReturnType<typeof keptAfter>) => [
+      ...remember(memory.get(away.name) ?? new Map(), readingOf(removed, 0)).keys(),
+    ]
+    expect([keptAfter(away), rebooted(keptAfter(away))].map(peersAfter)).toEqual([['b2'], ['b2']])
   })
 
   test('is also reported for a replica that the agent first saw as a resync target, if that was away at the return of the writer', () => {

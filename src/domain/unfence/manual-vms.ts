@@ -111,9 +111,14 @@ export function leftoverManual({ spec, status }: Fence, membership: Membership, 
 /** For an un-fence that was interrupted, and a fence that was replaced. The failed instance must still exist: a stop removes it. */
 export async function startLeftoverManual({ client, isoTime, signal, log }: Env, membership: Membership): Promise<void> {
   const fences = await readFences(client, { signal })
-  for (const workload of fences.flatMap((fence) => leftoverManual(fence, membership, isoTime()))) {
+  const startIfFailed = async (workload: VmRecord): Promise<void> => {
     const { vm, vmi } = await readVm(client, workload, signal)
-    if (vmi === undefined || judgeUnstarted(workload, vm, vmi) !== 'start' || !(await start(client, workload, signal))) continue
+    if (vmi === undefined || judgeUnstarted(workload, vm, vmi) !== 'start' || !(await start(client, workload, signal))) return
     log.warn({ vm: fullName(workload) }, `started ${fullName(workload)}: its failover ended before it could do so`)
   }
+  // A refusal must not delay the other VMs. The next check tries again.
+  for (const workload of fences.flatMap((fence) => leftoverManual(fence, membership, isoTime())))
+    await startIfFailed(workload).catch((error: unknown) =>
+      log.warn({ error }, `cannot start ${fullName(workload)}, which a fence left down`),
+    )
 }

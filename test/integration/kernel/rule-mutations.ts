@@ -162,7 +162,10 @@ export const ruleMutations = [
     'isCurrent(peer))': 'false)',
     'sources.find(({ peer }) => due.includes(peer))': 'sources.find(({ peer }) => due.includes(peer) || isCurrent(peer))',
   }),
-  ...caughtBy('src/domain/drbd/skipped.test', 'domain/drbd/memory.ts#remember', { '(hasReturned &&': '(false &&' }),
+  ...caughtBy('src/domain/drbd/skipped.test', 'domain/drbd/memory.ts#remember', {
+    '= hasReturned && !isDiskless': '= false && !isDiskless',
+    '&& !known.isUnseen': '',
+  }),
   ...caughtBy('src/domain/drbd/skipped.test', 'domain/drbd/replicas/stored-replicas.ts#peerAsJson', { 'hasWriterReturned: true': '' }),
   ...caughtBy('src/domain/storage/linstor.test', 'domain/storage/linstor.ts#AttachReadiness', { 'return isMultiNode ?': 'return false ?' }),
   ...caughtBy('src/domain/unfence/manual-vms.test', 'domain/unfence/manual-vms.ts#leftoverManual', {

@@ -129,7 +129,9 @@ function peerMemoryOf(wasUpToDate: boolean, end: unknown, zeroMs: number | undef
     isClient: fields?.['isClient'] === true,
     ...(fields?.['hasPeerFreezeMode'] === true && { hasPeerFreezeMode: true }),
     gap: gaps.find((gap) => gap === fields?.['gap']),
-    ...(fields?.['hasWriterReturned'] === true && { writerReturn: SAVED_WRITER_RETURN }),
+    // After a boot, the writer has to return again.
+    ...(fields?.['hasWriterReturned'] === true && zeroMs !== undefined && { writerReturn: SAVED_WRITER_RETURN }),
+    ...(fields?.['isUnseen'] === true && { isUnseen: true }),
     ...(fields?.['hasDiverged'] === true && { hasDiverged: true }),
     ...(Array.isArray(fields?.['absentClients']) && { absentClients: fields['absentClients'].map(String) }),
   }
@@ -196,7 +198,7 @@ const objectOf = <T, U>(map: ReadonlyMap<string, T>, convert: (value: T) => U): 
   Object.fromEntries([...map].map(([key, value]) => [key, convert(value)]))
 
 function peerAsJson(known: PeerMemory, boot: Boot): unknown {
-  const { lostAtMs, hasPeerFreezeMode, isClient, gap, writerReturn, hasDiverged, absentClients } = known
+  const { lostAtMs, hasPeerFreezeMode, isClient, gap, writerReturn, isUnseen, hasDiverged, absentClients } = known
   return {
     isVouched: isConfirmed(known),
     // JSON has no Infinity: it writes null.
@@ -205,6 +207,7 @@ function peerAsJson(known: PeerMemory, boot: Boot): unknown {
     ...(gap && { gap }),
     ...(writerReturn && { hasWriterReturned: true }),
     ...(hasPeerFreezeMode === true && { hasPeerFreezeMode }),
+    ...(isUnseen && { isUnseen }),
     ...(hasDiverged && { hasDiverged }),
     ...(absentClients && { absentClients }),
   }
