@@ -1,8 +1,8 @@
-/** How long a survivor needs to thaw or unlock its volumes, with the two of the guests and with 50. */
+/** How long a survivor needs to thaw or unlock its volumes after a link cut, with the two of the guests and with 50. */
 import assert from 'node:assert/strict'
-import { defaultTimings } from '../../../../src/consensus/protocol/timings.ts'
 import { until } from '../../../support/timing.ts'
 import type { Machine } from '../lab/machines.ts'
+import { betweenRooms } from '../lab/network.ts'
 import type { Lab } from '../lab/real-nodes.ts'
 import { inSatellite, isInSync } from '../piraeus/linstor-volumes.ts'
 import { VMS } from '../vm/disks.ts'
@@ -66,22 +66,31 @@ async function lastRelease(lab: Lab, count: number, lostAt: Date): Promise<numbe
   return Math.max(...(await releases()))
 }
 
+/** Room A is preferred, so it survives. */
+async function cutLink(lab: Lab, count: number): Promise<string> {
+  await prepareDrbdOn(lab, 'a1')
+  const lostAt = new Date()
+  const result = await stalledBy(lab, betweenRooms.cut)
+  const lastMs = await lastRelease(lab, count, lostAt)
+  await betweenRooms.heal()
+  return `all volumes are thawed or unlocked after ${inSeconds(lastMs)}; ${result}; ${await unfenceAll(lab, [lab.machine('b1')])}`
+}
+
+/** Creating the volumes takes minutes, so each set is measured several times. */
+const CUTS = 3
+
 export const manyVolumes = (count: number): NodeScenario => ({
   name: `drbd-${count}-volumes`,
   run: async (lab) => {
     const numbers = Array.from({ length: count - VMS.length }, (_, index) => 100 + index)
     await addVolumes(lab, numbers)
-    const a1 = await prepareDrbdOn(lab, 'a1')
-    const b1 = lab.machine('b1')
-    const lostAt = new Date()
-    const result = await stalledBy(lab, b1.powerOff)
-    const lastMs = await lastRelease(lab, count, lostAt)
-    for (const number of numbers) {
-      await inSatellite(a1, `drbdsetup down extra-${number}`)
-      await a1.shell(`losetup --detach /dev/loop${number}; rm /dev/loop${number} /run/extra-${number}`)
+    const results: string[] = []
+    for (let cut = 0; cut < CUTS; cut += 1) results.push(await cutLink(lab, count))
+    const remove = async (machine: Machine, number: number): Promise<void> => {
+      await inSatellite(machine, `drbdsetup down extra-${number}`)
+      await machine.shell(`losetup --detach /dev/loop${number}; rm /dev/loop${number} /run/extra-${number}`)
     }
-    // The added volumes never come up on b1 again, and its agent waits for them after its boot.
-    const unfenced = await unfenceAll(lab, [b1], numbers.length > 0 ? defaultTimings.bootGraceMs : 0)
-    return `all volumes are thawed or unlocked after ${inSeconds(lastMs)}; ${result}; ${unfenced}`
+    for (const number of numbers) for (const machine of lab.machines) await remove(machine, number)
+    return results.join(' | ')
   },
 })
