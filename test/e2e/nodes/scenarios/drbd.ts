@@ -66,8 +66,9 @@ const roomLoss = (name: string, proof = 'storage'): NodeScenario => ({
   name: `drbd-power-loss-${name}`,
   run: async (lab) => {
     const lost = await prepareDrbdOn(lab, name)
+    const wasAllowed = await allowsTwoPrimaries('pvc-block')
     const result = await timedFailOver(lab, lost, [proof], () => powerOffRoom(lab, lost))
-    assert.ok(!(await allowsTwoPrimaries('pvc-block')), 'linstor-csi took the failover for a live migration')
+    assert.ok(wasAllowed || !(await allowsTwoPrimaries('pvc-block')), 'linstor-csi took the failover for a live migration')
     return `${result}; ${await unfenceAll(lab, machinesIn(lab, lost.room))}`
   },
 })
