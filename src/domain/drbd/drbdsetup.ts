@@ -70,8 +70,8 @@ export interface Drbd {
   readonly refresh: () => Promise<DrbdSnapshot>
   /** The listener is called when more than statistics changed. Returns a function that removes it. */
   readonly onChange: (listener: DrbdListener) => () => void
-  /** Run one command at a time per resource, and plan the next from its result. Never rejects. */
-  readonly execute: (command: DrbdCommand) => Promise<Executed>
+  /** Run one command at a time per resource, and plan the next from its result. Never rejects. `onExit` precedes the reading. */
+  readonly execute: (command: DrbdCommand, onExit?: () => void) => Promise<Executed>
   readonly stop: () => void
 }
 
@@ -137,8 +137,9 @@ export class LocalDrbd implements Drbd {
     return () => this.#listeners.delete(listener)
   }
 
-  async execute(command: DrbdCommand): Promise<Executed> {
+  async execute(command: DrbdCommand, onExit?: () => void): Promise<Executed> {
     const result = await this.#run(command).catch((error: unknown) => ({ exitCode: undefined, message: messageOf(error) }))
+    onExit?.()
     return { ...result, snapshot: await this.#request([command.resource], CHANGES_OPTIONS.has(command.kind)) }
   }
 

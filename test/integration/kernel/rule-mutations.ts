@@ -168,6 +168,11 @@ export const ruleMutations = [
   }),
   ...caughtBy('src/domain/drbd/skipped.test', 'domain/drbd/replicas/stored-replicas.ts#peerAsJson', { 'hasWriterReturned: true': '' }),
   ...caughtBy('src/domain/storage/linstor.test', 'domain/storage/linstor.ts#AttachReadiness', { 'return isMultiNode ?': 'return false ?' }),
+  ...caughtBy('src/domain/drbd/runtime/plans.order.test', 'domain/drbd/runtime/queue.ts#CommandQueue', {
+    'this.#running.set(resource, Infinity)': '',
+    'Math.max(startedAtMs, last.atMs)': 'startedAtMs',
+    'last.startedAtMs - startedAtMs >= HUNG_AFTER_MS ||': '',
+  }),
   ...caughtBy('src/domain/unfence/manual-vms.test', 'domain/unfence/manual-vms.ts#leftoverManual', {
     "&& proof !== ''": '',
     'member.lastFence > spec.epoch &&': '',

@@ -15,11 +15,14 @@ async function takeover(change: Partial<PlansOptions> = {}) {
   const due = new Map(names.map((name): [string, string[]] => [name, ['disconnect-force', 'unlock']]))
   const started: string[] = []
   const running = new Map<string, (exitCode: number) => void>()
+  /** Lets a program exit, without the reading that ends its command. */
+  const exits = new Map<string, () => void>()
   const clock = { atMs: 0 }
   const plans = new Plans({
     drbd: {
-      execute: async ({ kind, resource }) => {
+      execute: async ({ kind, resource }, onExit = () => {}) => {
         started.push(`${kind} ${resource}`)
+        exits.set(resource, onExit)
         const exitCode = await new Promise<number>((resolve) => running.set(resource, resolve))
         running.delete(resource)
         if (exitCode === 0) due.get(resource)?.shift()
@@ -50,7 +53,7 @@ async function takeover(change: Partial<PlansOptions> = {}) {
     await settle()
   }
   await review()
-  return { plans, due, started, running, clock, review, finish }
+  return { plans, due, started, running, exits, clock, review, finish }
 }
 
 test('a few commands run at a time, and the most important volume is finished first', async () => {
@@ -85,6 +88,29 @@ test('a hung command gives up its place, and its volume gets no second command',
   clock.atMs = HUNG_AFTER_MS
   await review()
   expect(started).toEqual(names.slice(0, 2 * MAX_RUNNING).map((name) => `disconnect-force ${name}`))
+})
+
+test('slow commands keep their places while others exit, and while they wait for their reading', async () => {
+  const { started, exits, clock, review } = await takeover()
+  for (const exit of exits.values()) {
+    clock.atMs += HUNG_AFTER_MS - 1
+    await review()
+    exit()
+  }
+  clock.atMs += 2 * HUNG_AFTER_MS
+  await review()
+  expect(started).toHaveLength(MAX_RUNNING)
+})
+
+test('hung commands give up their places although one volume makes progress', async () => {
+  const { started, running, exits, clock, finish } = await takeover()
+  for (let step = 0; step < 3; step++) {
+    clock.atMs += HUNG_AFTER_MS / 2
+    const name = [...running.keys()].at(-1) ?? ''
+    exits.get(name)?.()
+    await finish(name)
+  }
+  expect(started).toHaveLength(2 * MAX_RUNNING + 2)
 })
 
 test('failing commands do not starve less important volumes', async () => {

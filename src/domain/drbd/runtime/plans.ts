@@ -207,7 +207,9 @@ export class Plans {
     const { drbd, memory, nowMs, log } = this.#options
     const { command, why } = planned
     const { kind, resource } = command
-    const { exitCode, message, snapshot } = await drbd.execute(command).finally(() => this.#queue.ended(resource))
+    const { exitCode, message, snapshot } = await drbd
+      .execute(command, () => this.#queue.exited(resource, nowMs()))
+      .finally(() => this.#queue.ended(resource))
     if (kind === 'release') this.releases.note(resource, exitCode !== 0, nowMs())
     // Expected if a workload has opened the device.
     if (kind === 'release' && exitCode !== 0) return true

@@ -7,7 +7,7 @@ import type { PlanFacts } from '../replicas/views.ts'
 
 /** With more at once, the important volumes wait for the CPU behind all others. */
 export const MAX_RUNNING = 16
-/** A command that takes longer waits for the kernel and needs no CPU, so it gives up its place. */
+/** A command that takes longer may wait for the kernel. It then needs no CPU, and gives up its place. */
 export const HUNG_AFTER_MS = 500
 
 /** Compared element by element. The lowest starts first. */
@@ -41,8 +41,9 @@ export interface Due {
 
 export class CommandQueue<T extends Due> {
   readonly #waiting = new Map<string, T>()
-  /** When each resource's command started. */
+  /** When each resource's command started. Infinity once it has exited, and only waits for the next reading. */
   readonly #running = new Map<string, number>()
+  #lastExit = { atMs: -Infinity, startedAtMs: -Infinity }
 
   get size(): number {
     return this.#waiting.size
@@ -64,7 +65,7 @@ export class CommandQueue<T extends Due> {
   /** Removes the most important command, if a place is free. */
   next(nowMs: number): T | undefined {
     if (this.#waiting.size === 0) return undefined
-    if ([...this.#running.values()].filter((atMs) => nowMs - atMs < HUNG_AFTER_MS).length >= MAX_RUNNING) return undefined
+    if ([...this.#running.values()].filter((atMs) => !this.#isHung(atMs, nowMs)).length >= MAX_RUNNING) return undefined
     const first = [...this.#waiting.values()].reduce((best, due) => (compareRanks(due.rank, best.rank) < 0 ? due : best))
     this.remove(first.command.resource)
     return first
@@ -74,7 +75,18 @@ export class CommandQueue<T extends Due> {
     this.#running.set(resource, nowMs)
   }
 
+  exited(resource: string, nowMs: number): void {
+    this.#lastExit = { atMs: nowMs, startedAtMs: Math.max(this.#lastExit.startedAtMs, this.#running.get(resource) ?? -Infinity) }
+    this.#running.set(resource, Infinity)
+  }
+
   ended(resource: string): void {
     this.#running.delete(resource)
+  }
+
+  /** On a busy node all commands are slow, but they keep exiting. One that hangs is overtaken by much later ones, or none exits. */
+  #isHung(startedAtMs: number, nowMs: number): boolean {
+    const last = this.#lastExit
+    return last.startedAtMs - startedAtMs >= HUNG_AFTER_MS || nowMs - Math.max(startedAtMs, last.atMs) >= HUNG_AFTER_MS
   }
 }

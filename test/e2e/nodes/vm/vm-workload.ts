@@ -30,8 +30,11 @@ export async function createClaim(client: ApiClient, name: string, volumeMode: '
 export async function createVmWorkload(client: ApiClient, name: VmName): Promise<void> {
   await createClaim(client, name, name === 'block' ? 'Block' : 'Filesystem')
   const labels = { vm: name }
+  // The guests are thawed before the volumes that other scenarios add.
+  await client.create('/apis/scheduling.k8s.io/v1/priorityclasses', { metadata: { name }, value: 1_000 })
   const env = [{ name: 'NODE_NAME', valueFrom: { fieldRef: { fieldPath: 'spec.nodeName' } } }]
   const spec = {
+    priorityClassName: name,
     terminationGracePeriodSeconds: 5,
     dnsPolicy: 'Default',
     automountServiceAccountToken: false,
