@@ -70,7 +70,7 @@ export interface Drbd {
   readonly refresh: () => Promise<DrbdSnapshot>
   /** The listener is called when more than statistics changed. Returns a function that removes it. */
   readonly onChange: (listener: DrbdListener) => () => void
-  /** Run one command at a time per resource, and plan the next from its result. Never rejects. `onExit` precedes the reading. */
+  /** Run one command at a time per resource, and plan the next from its result. Never rejects. `onExit` precedes the reading, unless the command timed out. */
   readonly execute: (command: DrbdCommand, onExit?: () => void) => Promise<Executed>
   readonly stop: () => void
 }
@@ -139,7 +139,7 @@ export class LocalDrbd implements Drbd {
 
   async execute(command: DrbdCommand, onExit?: () => void): Promise<Executed> {
     const result = await this.#run(command).catch((error: unknown) => ({ exitCode: undefined, message: messageOf(error) }))
-    onExit?.()
+    if (result.exitCode !== undefined) onExit?.()
     return { ...result, snapshot: await this.#request([command.resource], CHANGES_OPTIONS.has(command.kind)) }
   }
 

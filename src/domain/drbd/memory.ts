@@ -15,7 +15,7 @@
 import { optionsOf } from './freeze-mode.ts'
 import { isConnectedUpToDate, isDetachedPeer, isDiskless, isDisklessPeer, type Resource } from './model.ts'
 import type { ShownResource } from './show.ts'
-import { type GapMemory, hasOwnGap, rememberGap } from './skipped.ts'
+import { EARLIER_WRITER_RETURN, type GapMemory, hasOwnGap, rememberGap } from './skipped.ts'
 
 /**
  * - `none`: nothing shows that the local disk had the peer's writes.
@@ -130,7 +130,7 @@ export function remember(memory: ReplicaMemory, reading: Reading): ReplicaMemory
   const hasHistory = !isDiskless(resource) || resource.role === 'Primary'
   for (const [peer, known] of hasHistory ? memory : [])
     if (!next.has(peer) && !known.isUnseen && (hasOwnGap(known) || !hasGivenUp(peer, known.isClient)))
-      next.set(peer, whileAway(known, peer, reading))
+      next.set(peer, { ...whileAway(known, peer, reading), ...(hasReturned && !known.isClient && { writerReturn: EARLIER_WRITER_RETURN }) })
   for (const connection of resource.connections)
     for (const lost of isConnectedUpToDate(connection) && reading.isCurrent !== true ? (reading.lostBy?.(connection.peer) ?? []) : [])
       next.set(lost, { ...(next.get(lost) ?? NOTHING_KNOWN), isUnseen: undefined })

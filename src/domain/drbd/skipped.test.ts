@@ -139,6 +139,7 @@ describe('a replica that is away while a diskless node returns and writes', () =
     ['sends no bitmap', [waitingForBitmap], 'peer'],
     ['is resynced after the exchange of bitmaps', [waitingForBitmap, withB1({ resyncs: 1 }, { outOfSyncKib: 0 })], undefined],
     ['returns without its disk', [withB1({}, { peerDiskState: 'Diskless' })], 'expected'],
+    ['returns as a diskless node', [withB1({}, { peerDiskState: 'Diskless', isPeerClient: true })], undefined],
     ['is being resynced', [withB1({}, { replicationState: 'SyncSource', peerDiskState: 'Inconsistent' })], undefined],
     ['misses a write after its resync', [withB1({ resyncs: 1 }, { outOfSyncKib: 0 }), withB1({ resyncs: 1 }, {})], 'peer'],
     ['was resynced between two readings', [withB1({ resyncs: 1 }, { outOfSyncKib: 0 })], undefined],
@@ -165,6 +166,11 @@ describe('a replica that is away while a diskless node returns and writes', () =
 
   test('is not assumed from the blocks that are marked in a second outage', () => {
     expect(gapAfter([...writerReturns(inSync), marked(0), writerLost(marked(276)), marked(276), inSync])).toBeUndefined()
+  })
+
+  test('is noticed if its connection was deleted at the return of the writer, and was restored later', () => {
+    const deleted = { ...inSync, connections: inSync.connections.filter(({ peer }) => peer !== 'b1') }
+    expect([gapAfter(writerReturns(deleted)), gapAfter([...writerReturns(deleted), inSync, complete])]).toEqual([undefined, 'peer'])
   })
 
   test('is left to DRBD if the writer never lost this node', () => {

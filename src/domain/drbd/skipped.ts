@@ -44,8 +44,8 @@ interface WriterReturn {
   readonly isAlone: boolean
 }
 
-/** For a new process. The time and the marks count from its first reading. */
-export const SAVED_WRITER_RETURN: WriterReturn = { atMs: Infinity, markedKib: Infinity, isAlone: true }
+/** For a new process, or a connection that LINSTOR has deleted. The time and the marks count from the next reading of it. */
+export const EARLIER_WRITER_RETURN: WriterReturn = { atMs: Infinity, markedKib: Infinity, isAlone: true }
 
 export interface GapReading {
   /** The peer reports that it skipped this replica. */
@@ -108,6 +108,8 @@ export function rememberGap(known: GapMemory, resource: Resource, connection: Co
   if (lacksWrites(known) ? (gap === 'here' && isTarget) || isWrittenWithout(resource, connection) : isResyncing) gap = undefined
   // This precedes the report: if each replica has writes that the other lacks, neither may be overwritten.
   if (!isResyncing && writerReturn !== undefined && markedKib > writerReturn.markedKib && hasDisk(resource, 'UpToDate')) gap ??= 'expected'
+  // A node whose replica was removed may return without a disk.
+  if (gap === 'expected' && isDisklessPeer(connection)) gap = undefined
   if (gap === 'expected' && isLeftAlone(resource, connection)) gap = 'peer'
   const isReportCurrent = isReported && nowMs - (known.gapChangedAtMs ?? -Infinity) >= OLDEST_REPORT_MS
   if (!isResyncing) gap ??= observedGap(resource, connection, isReportCurrent)

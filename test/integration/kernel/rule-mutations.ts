@@ -156,6 +156,7 @@ export const ruleMutations = [
   }),
   ...caughtBy('src/domain/drbd/skipped.test', 'domain/drbd/skipped.ts', {
     "reading.writer === 'returned' || ": '',
+    "gap === 'expected' && isDisklessPeer(connection)": 'false',
     'Math.min(nowMs, last?.atMs ?? -Infinity)': '(last?.atMs ?? -Infinity)',
     'isIncomplete || (isTarget': '(isTarget && false',
     '!isDisklessPeer(one)).length > 1': '!isDisklessPeer(one)).length > 9',
@@ -165,12 +166,14 @@ export const ruleMutations = [
   ...caughtBy('src/domain/drbd/skipped.test', 'domain/drbd/memory.ts#remember', {
     '= hasReturned && !isDiskless': '= false && !isDiskless',
     '&& !known.isUnseen': '',
+    '(hasReturned && !known.isClient': '(false',
   }),
   ...caughtBy('src/domain/drbd/skipped.test', 'domain/drbd/replicas/stored-replicas.ts#peerAsJson', { 'hasWriterReturned: true': '' }),
   ...caughtBy('src/domain/storage/linstor.test', 'domain/storage/linstor.ts#AttachReadiness', { 'return isMultiNode ?': 'return false ?' }),
   ...caughtBy('src/domain/drbd/runtime/plans.order.test', 'domain/drbd/runtime/queue.ts#CommandQueue', {
     'this.#running.set(resource, Infinity)': '',
     'Math.max(startedAtMs, last.atMs)': 'startedAtMs',
+    'if (this.#running.has(resource)) ': '',
     'last.startedAtMs - startedAtMs >= HUNG_AFTER_MS ||': '',
   }),
   ...caughtBy('src/domain/unfence/manual-vms.test', 'domain/unfence/manual-vms.ts#leftoverManual', {

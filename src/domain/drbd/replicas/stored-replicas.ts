@@ -3,7 +3,7 @@ import type { BootId } from '../../../consensus/protocol/ids.ts'
 import { fieldsOf, textField, wholeField } from '../../../lib/disk/state-file.ts'
 import type { FrozenWriter } from '../frozen-writers.ts'
 import { isConfirmed, isTrusted, type PeerMemory, type ReplicaMemory } from '../memory.ts'
-import { gaps, SAVED_WRITER_RETURN } from '../skipped.ts'
+import { EARLIER_WRITER_RETURN, gaps } from '../skipped.ts'
 
 /** By resource and peer: the number of an epoch. */
 export type EpochsOfPeers = ReadonlyMap<string, ReadonlyMap<string, number>>
@@ -130,7 +130,7 @@ function peerMemoryOf(wasUpToDate: boolean, end: unknown, zeroMs: number | undef
     ...(fields?.['hasPeerFreezeMode'] === true && { hasPeerFreezeMode: true }),
     gap: gaps.find((gap) => gap === fields?.['gap']),
     // After a boot, the writer has to return again.
-    ...(fields?.['hasWriterReturned'] === true && zeroMs !== undefined && { writerReturn: SAVED_WRITER_RETURN }),
+    ...(fields?.['hasWriterReturned'] === true && zeroMs !== undefined && { writerReturn: EARLIER_WRITER_RETURN }),
     ...(fields?.['isUnseen'] === true && { isUnseen: true }),
     ...(fields?.['hasDiverged'] === true && { hasDiverged: true }),
     ...(Array.isArray(fields?.['absentClients']) && { absentClients: fields['absentClients'].map(String) }),

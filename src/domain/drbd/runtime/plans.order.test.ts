@@ -102,6 +102,15 @@ test('slow commands keep their places while others exit, and while they wait for
   expect(started).toHaveLength(MAX_RUNNING)
 })
 
+test('a hung command does not get its place back when it exits', async () => {
+  const { started, exits, clock, review, finish } = await takeover()
+  clock.atMs = HUNG_AFTER_MS
+  await review()
+  exits.get('r0')?.()
+  await finish(`r${MAX_RUNNING}`)
+  expect(started).toHaveLength(2 * MAX_RUNNING + 1)
+})
+
 test('hung commands give up their places although one volume makes progress', async () => {
   const { started, running, exits, clock, finish } = await takeover()
   for (let step = 0; step < 3; step++) {

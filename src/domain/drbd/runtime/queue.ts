@@ -41,7 +41,7 @@ export interface Due {
 
 export class CommandQueue<T extends Due> {
   readonly #waiting = new Map<string, T>()
-  /** When each resource's command started. Infinity once it has exited, and only waits for the next reading. */
+  /** The commands that have a place, and when they started. Infinity once it has exited, and only waits for the next reading. */
   readonly #running = new Map<string, number>()
   #lastExit = { atMs: -Infinity, startedAtMs: -Infinity }
 
@@ -65,7 +65,8 @@ export class CommandQueue<T extends Due> {
   /** Removes the most important command, if a place is free. */
   next(nowMs: number): T | undefined {
     if (this.#waiting.size === 0) return undefined
-    if ([...this.#running.values()].filter((atMs) => !this.#isHung(atMs, nowMs)).length >= MAX_RUNNING) return undefined
+    for (const [resource, atMs] of this.#running) if (this.#isHung(atMs, nowMs)) this.#running.delete(resource)
+    if (this.#running.size >= MAX_RUNNING) return undefined
     const first = [...this.#waiting.values()].reduce((best, due) => (compareRanks(due.rank, best.rank) < 0 ? due : best))
     this.remove(first.command.resource)
     return first
@@ -77,7 +78,7 @@ export class CommandQueue<T extends Due> {
 
   exited(resource: string, nowMs: number): void {
     this.#lastExit = { atMs: nowMs, startedAtMs: Math.max(this.#lastExit.startedAtMs, this.#running.get(resource) ?? -Infinity) }
-    this.#running.set(resource, Infinity)
+    if (this.#running.has(resource)) this.#running.set(resource, Infinity)
   }
 
   ended(resource: string): void {
