@@ -68,7 +68,7 @@ export function planConnection(
       ? { kind: 'wait', reason: `the connection to ${peer} is closing` }
       : { kind: 'run', command: { kind: 'disconnect-force', ...target }, why: danger }
   if (wanted !== 'connected' || connectionState !== 'StandAlone') return undefined
-  if (isBeingSetUp) return { kind: 'wait', reason: `LINSTOR is setting up the connection to ${peer}` }
+  if (isBeingSetUp) return { kind: 'wait', reason: `LINSTOR may be changing the connection to ${peer}` }
   if (!view.confirmedSecondary.has(peer)) return { kind: 'wait', reason: `${peer} may reconnect once it is confirmed Secondary` }
   if (view.tried.has(peer))
     return {

@@ -11,19 +11,26 @@ const peers = new Set(recorded.connections.map(({ peer }) => peer))
 type Reading = readonly [atMs: number, state: Connection['connectionState'] | 'no resource']
 
 /** The last step of a fenced node that has killed its workloads, and may reconnect. */
-function stepAfter(...readings: readonly Reading[]): string | undefined {
+function stepWith(isPeerClient: boolean, readings: readonly Reading[]): string | undefined {
+  const withState = (one: Connection, connectionState: Connection['connectionState']): Connection => ({
+    ...one,
+    connectionState,
+    volumes: one.volumes.map((volume) => ({ ...volume, isPeerClient })),
+  })
   const connections = new NewConnections()
   const seen = readings.map(([atMs, connectionState]) =>
     connections.mark(
       connectionState === 'no resource'
         ? []
-        : [{ ...recorded, connections: recorded.connections.map((one) => ({ ...one, connectionState })) }],
+        : [{ ...recorded, connections: recorded.connections.map((one) => withState(one, connectionState)) }],
       atMs,
     ),
   )
   const resource = seen.at(-1)?.[0]
   return resource && planLoser({ ...quietView(resource, undefined), standing: 'killed', members: peers, confirmedSecondary: peers }).kind
 }
+
+const stepAfter = (...readings: readonly Reading[]) => stepWith(false, readings)
 
 test('a connection that LINSTOR has just created is left to LINSTOR', () => {
   expect(stepAfter([0, 'no resource'], [1_000, 'StandAlone'], [10_999, 'StandAlone'])).toBe('wait')
@@ -36,4 +43,12 @@ test('it is connected if LINSTOR does not finish', () => {
 test('a connection that DRBD has closed, or that is older than the agent, is connected at once', () => {
   expect(stepAfter([0, 'no resource'], [1_000, 'Connecting'], [2_000, 'StandAlone'])).toBe('run')
   expect(stepAfter([0, 'StandAlone'])).toBe('run')
+})
+
+test('a diskless peer that has just become StandAlone may be deleted, so it is connected only a second later', () => {
+  const closed: readonly Reading[] = [
+    [0, 'Connecting'],
+    [2_000, 'StandAlone'],
+  ]
+  expect([2_999, 3_000].map((atMs) => stepWith(true, [...closed, [atMs, 'StandAlone']]))).toEqual(['wait', 'run'])
 })

@@ -176,6 +176,9 @@ export const ruleMutations = [
     'if (this.#running.has(resource)) ': '',
     'last.startedAtMs - startedAtMs >= HUNG_AFTER_MS ||': '',
   }),
+  ...caughtBy('src/domain/drbd/new-connections.test', 'domain/drbd/new-connections.ts#NewConnections', {
+    'nowMs + DELETE_TIMEOUT_MS': 'nowMs',
+  }),
   ...caughtBy('src/domain/unfence/manual-vms.test', 'domain/unfence/manual-vms.ts#leftoverManual', {
     "&& proof !== ''": '',
     'member.lastFence > spec.epoch &&': '',
