@@ -103,7 +103,7 @@ export const storageMutations: readonly ScenarioMutation[] = [
   },
   {
     name: 'a replica that returns without a resync is not noticed',
-    edits: [edit('domain/drbd/skipped.ts#rememberGap', "gap === 'expected' &&", "gap === 'expected' && markedKib > 0 &&")],
+    edits: [edit('domain/drbd/skipped.ts#rememberGap', "'expected' && isLeftAlone", "'expected' && markedKib > 0 && isLeftAlone")],
     scenario: 'replica-returns-in-the-same-generation',
   },
   {

@@ -164,7 +164,7 @@ export const ruleMutations = [
     'sources.find(({ peer }) => due.includes(peer))': 'sources.find(({ peer }) => due.includes(peer) || isCurrent(peer))',
   }),
   ...caughtBy('src/domain/drbd/skipped.test', 'domain/drbd/memory.ts#remember', {
-    '= hasReturned && !isDiskless': '= false && !isDiskless',
+    'hasReturned && !isDisklessPeer(connection)': 'false',
     '&& !known.isUnseen': '',
     '(hasReturned && !known.isClient': '(false',
   }),
