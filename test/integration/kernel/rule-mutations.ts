@@ -171,7 +171,7 @@ export const ruleMutations = [
   ...caughtBy('src/domain/drbd/skipped.test', 'domain/drbd/replicas/stored-replicas.ts#peerAsJson', { 'hasWriterReturned: true': '' }),
   ...caughtBy('src/domain/storage/linstor.test', 'domain/storage/linstor.ts#AttachReadiness', { 'return isMultiNode ?': 'return false ?' }),
   ...caughtBy('src/domain/drbd/runtime/plans.order.test', 'domain/drbd/runtime/queue.ts#CommandQueue', {
-    'this.#running.set(resource, Infinity)': '',
+    'set(resource, Infinity)': 'set(resource, nowMs)',
     'Math.max(startedAtMs, last.atMs)': 'startedAtMs',
     'if (this.#running.has(resource)) ': '',
     'last.startedAtMs - startedAtMs >= HUNG_AFTER_MS ||': '',
