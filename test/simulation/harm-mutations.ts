@@ -5,7 +5,10 @@ import type { ScenarioMutation } from './mutant.ts'
 export const harmMutations: readonly ScenarioMutation[] = [
   {
     name: 'a room that overrules a false confirmation keeps its taints',
-    edits: [edit('app/agent/fences/coordinator.ts#hasLeftovers', 'cause.overrules !== undefined', 'false')],
+    edits: [
+      edit('app/agent/fences/coordinator.ts#hasLeftovers', 'cause.overrules !== undefined', 'false'),
+      edit('app/agent/fences/coordinator.ts#hasLeftovers', '|| member.lastFence !== lastFence', ''),
+    ],
     scenario: 'false-confirmation-reaches-the-api-first',
   },
   {

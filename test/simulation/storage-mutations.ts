@@ -131,7 +131,10 @@ export const storageMutations: readonly ScenarioMutation[] = [
   },
   {
     name: 'a restarted agent does not watch the marks',
-    edits: [edit('domain/drbd/skipped.ts#writerReturnAfter', 'known.markedKib === undefined', 'false')],
+    edits: [
+      edit('domain/drbd/skipped.ts#writerReturnAfter', 'known.markedKib === undefined', 'false'),
+      edit('domain/drbd/replicas/stored-replicas.ts#peerAsJson', 'hasWriterReturned: true', ''),
+    ],
     scenario: 'agent-restarts-before-the-writer-resumes',
   },
   {

@@ -56,6 +56,9 @@ test('leftover-manual-starts: the coordinator starts a Manual VM whose un-fence 
   await cluster.until('it is held', () => events.some(({ kind }) => kind === 'blocked'))
   failover.stop()
   await done
+  // The un-fence had already released the nodes, so only the Fence still tells of the VM.
+  for (const node of committed.nodes)
+    await cluster.api.patch(`/api/v1/nodes/${node}`, { metadata: { annotations: null }, spec: { taints: [] } })
   let membership = first
   while (membership.epoch < committed.epoch) membership = unfencing(fencing(membership, 'b1', 'b2'), 'b1', 'b2')
   const { coordinator, stop } = createCoordinator(cluster.standIns, membership)

@@ -156,6 +156,7 @@ export const ruleMutations = [
   }),
   ...caughtBy('src/domain/drbd/skipped.test', 'domain/drbd/skipped.ts', {
     "reading.writer === 'returned' || ": '',
+    'known.markedKib === undefined': 'false',
     "gap === 'expected' && isDisklessPeer(connection)": 'false',
     'Math.min(nowMs, last?.atMs ?? -Infinity)': '(last?.atMs ?? -Infinity)',
     'isIncomplete || (isTarget': '(isTarget && false',
