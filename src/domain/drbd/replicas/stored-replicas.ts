@@ -194,8 +194,12 @@ const frozenWritersOf = (value: unknown): ReadonlyMap<string, FrozenWriter> =>
     }),
   )
 
-const objectOf = <T, U>(map: ReadonlyMap<string, T>, convert: (value: T) => U): { readonly [key: string]: U } =>
-  Object.fromEntries([...map].map(([key, value]) => [key, convert(value)]))
+/** A loop is several times as fast as `Object.fromEntries`, and each save converts every volume. */
+function objectOf<T, U>(map: ReadonlyMap<string, T>, convert: (value: T) => U): { readonly [key: string]: U } {
+  const object: Record<string, U> = Object.create(null)
+  for (const [key, value] of map) object[key] = convert(value)
+  return object
+}
 
 function peerAsJson(known: PeerMemory, boot: Boot): unknown {
   const { lostAtMs, hasPeerFreezeMode, isClient, gap, writerReturn, isUnseen, hasDiverged, absentClients } = known

@@ -3,11 +3,16 @@ import type { Log } from '../../../lib/observe/log.ts'
 import type { DrbdCommand } from '../commands.ts'
 import type { KnownDrbd } from '../drbdsetup.ts'
 import { Plans, type PlansOptions } from './plans.ts'
-import { HUNG_AFTER_MS, MAX_RUNNING } from './queue.ts'
+import { HUNG_AFTER_MS, BATCH_SIZE } from './queue.ts'
 
-const names = Array.from({ length: 3 * MAX_RUNNING }, (_, index) => `r${index}`)
+const names = Array.from({ length: 3 * BATCH_SIZE }, (_, index) => `r${index}`)
 const last = names.at(-1) ?? ''
 const known = { kind: 'known', resources: names.map((name) => ({ name })), shown: [] } as unknown as KnownDrbd
+const disconnect: PlansOptions['nextStep'] = (_, { name }) => ({
+  kind: 'run',
+  command: { kind: 'disconnect-force', resource: name } as DrbdCommand,
+  why: '',
+})
 const settle = () => new Promise(setImmediate)
 
 /** Each volume needs a disconnect and an unlock. A command ends when the test says so. */
@@ -58,20 +63,26 @@ async function takeover(change: Partial<PlansOptions> = {}) {
 
 test('a few commands run at a time, and the most important volume is finished first', async () => {
   const { plans, started, running, finish } = await takeover({ rankOf: ({ name }) => [name === last ? 0 : 1] })
-  expect(started).toHaveLength(MAX_RUNNING)
+  expect(started).toHaveLength(BATCH_SIZE)
   expect(started[0]).toBe(`disconnect-force ${last}`)
   for (const name of [last, 'r0', last]) await finish(name)
   expect(plans.isDone(last)).toBe(true)
-  expect(started.slice(MAX_RUNNING).filter((one) => one.startsWith('unlock'))).toEqual([`unlock ${last}`, 'unlock r0'])
+  expect(started.slice(BATCH_SIZE).filter((one) => one.startsWith('unlock'))).toEqual([`unlock ${last}`, 'unlock r0'])
   for (const name of running.keys()) await finish(name)
   expect(names.filter((name) => !plans.isDone(name))).toEqual([])
 })
 
+test('a node with very many volumes runs a twelfth of their commands at a time', async () => {
+  const many = Array.from({ length: 600 }, (_, index) => ({ name: `r${index}` }))
+  const { started } = await takeover({ known: () => ({ ...known, resources: many }) as unknown as KnownDrbd, nextStep: disconnect })
+  expect(started).toHaveLength(50)
+})
+
 test('a waiting command is planned again before it starts', async () => {
   const { due, started, finish } = await takeover()
-  const [dropped = '', changed = ''] = names.slice(MAX_RUNNING)
+  const [dropped = '', changed = ''] = names.slice(BATCH_SIZE)
   due.set(dropped, []).set(changed, ['connect'])
-  for (const name of names.slice(0, MAX_RUNNING)) await finish(name, 1)
+  for (const name of names.slice(0, BATCH_SIZE)) await finish(name, 1)
   expect(started.filter((one) => one.endsWith(` ${dropped}`) || one.endsWith(` ${changed}`))).toEqual([`connect ${changed}`])
 })
 
@@ -87,7 +98,7 @@ test('a hung command gives up its place, and its volume gets no second command',
   const { started, clock, review } = await takeover()
   clock.atMs = HUNG_AFTER_MS
   await review()
-  expect(started).toEqual(names.slice(0, 2 * MAX_RUNNING).map((name) => `disconnect-force ${name}`))
+  expect(started).toEqual(names.slice(0, 2 * BATCH_SIZE).map((name) => `disconnect-force ${name}`))
 })
 
 test('slow commands keep their places while others exit, and while they wait for their reading', async () => {
@@ -99,7 +110,7 @@ test('slow commands keep their places while others exit, and while they wait for
   }
   clock.atMs += 2 * HUNG_AFTER_MS
   await review()
-  expect(started).toHaveLength(MAX_RUNNING)
+  expect(started).toHaveLength(BATCH_SIZE)
 })
 
 test('a hung command does not get its place back when it exits', async () => {
@@ -107,8 +118,8 @@ test('a hung command does not get its place back when it exits', async () => {
   clock.atMs = HUNG_AFTER_MS
   await review()
   exits.get('r0')?.()
-  await finish(`r${MAX_RUNNING}`)
-  expect(started).toHaveLength(2 * MAX_RUNNING + 1)
+  await finish(`r${BATCH_SIZE}`)
+  expect(started).toHaveLength(2 * BATCH_SIZE + 1)
 })
 
 test('hung commands give up their places although one volume makes progress', async () => {
@@ -119,7 +130,7 @@ test('hung commands give up their places although one volume makes progress', as
     exits.get(name)?.()
     await finish(name)
   }
-  expect(started).toHaveLength(2 * MAX_RUNNING + 2)
+  expect(started).toHaveLength(2 * BATCH_SIZE + 2)
 })
 
 test('failing commands do not starve less important volumes', async () => {

@@ -7,7 +7,7 @@ import { isSameData, named, type Resource } from '../model.ts'
 import { Connects } from '../replicas/connects.ts'
 import { Releases } from '../replicas/releases.ts'
 import type { Memory } from './memory.ts'
-import { CommandQueue, compareRanks, type Due, MAX_RUNNING, type Rank } from './queue.ts'
+import { CommandQueue, compareRanks, type Due, BATCH_SIZE, type Rank } from './queue.ts'
 
 export interface PlansOptions extends Pick<Env, 'nowMs' | 'log'> {
   readonly drbd: Pick<Drbd, 'execute'>
@@ -91,9 +91,9 @@ export class Plans {
     return isFree(this.steps().get(resource))
   }
 
-  /** More commands are due than may run at once. */
+  /** More commands are due than the smallest batch takes. */
   hasBacklog(): boolean {
-    return this.#busy.size + this.#queue.size > MAX_RUNNING
+    return this.#busy.size + this.#queue.size > BATCH_SIZE
   }
 
   /** Whether a resource's plan is complete, or continues by itself. Any other must be planned again to advance. */
@@ -174,8 +174,9 @@ export class Plans {
   }
 
   #startWaiting(): void {
-    const { nowMs } = this.#options
-    for (let planned = this.#queue.next(nowMs()); planned; planned = this.#queue.next(nowMs())) this.#start(planned)
+    const { known, nowMs } = this.#options
+    const next = (): Planned | undefined => this.#queue.next(known()?.resources.length ?? 0, nowMs())
+    for (let planned = next(); planned; planned = next()) this.#start(planned)
   }
 
   #start({ command, series }: Planned): void {

@@ -1,7 +1,7 @@
 /** Which DRBD resources the pods of this node have, read from the kubelet's directory. Adapter. */
 import { readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { MAX_RUNNING } from './queue.ts'
+import { BATCH_SIZE } from './queue.ts'
 
 const CSI = 'kubernetes.io~csi'
 
@@ -52,7 +52,7 @@ export class PodVolumes {
   /** Asks for priorities in advance, because a failure may take the API server too. A few writers need no order, and cause no request. */
   learnPriorities(writers: readonly string[]): void {
     const { listPriorities, nowMs } = this.#options
-    if (writers.length <= MAX_RUNNING || nowMs() - this.#listed.atMs < LIST_EVERY_MS || writers.join() === this.#listed.writers) return
+    if (writers.length <= BATCH_SIZE || nowMs() - this.#listed.atMs < LIST_EVERY_MS || writers.join() === this.#listed.writers) return
     this.#listed = { writers: writers.join(), atMs: nowMs() }
     Promise.all([listPriorities(), this.#read()]).then(
       ([priorities]) => (this.#priorities = priorities),

@@ -6,7 +6,9 @@ import type { Resource } from '../model.ts'
 import type { PlanFacts } from '../replicas/views.ts'
 
 /** With more at once, the important volumes wait for the CPU behind all others. */
-export const MAX_RUNNING = 16
+export const BATCH_SIZE = 16
+/** Each batch costs a save, a reading and a report of all volumes. A fixed number of batches keeps the total cost linear. */
+const MAX_BATCHES = 12
 /** A command that takes longer may wait for the kernel. It then needs no CPU, and gives up its place. */
 export const HUNG_AFTER_MS = 500
 
@@ -62,11 +64,11 @@ export class CommandQueue<T extends Due> {
     this.#waiting.delete(resource)
   }
 
-  /** Removes the most important command, if a place is free. */
-  next(nowMs: number): T | undefined {
+  /** Removes the most important command, if a place is free. @param resources how many this node has */
+  next(resources: number, nowMs: number): T | undefined {
     if (this.#waiting.size === 0) return undefined
     for (const [resource, atMs] of this.#running) if (this.#isHung(atMs, nowMs)) this.#running.delete(resource)
-    if (this.#running.size >= MAX_RUNNING) return undefined
+    if (this.#running.size >= Math.max(BATCH_SIZE, Math.floor(resources / MAX_BATCHES))) return undefined
     const first = [...this.#waiting.values()].reduce((best, due) => (compareRanks(due.rank, best.rank) < 0 ? due : best))
     this.remove(first.command.resource)
     return first

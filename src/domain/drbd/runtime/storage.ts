@@ -29,7 +29,7 @@ import { Plans } from './plans.ts'
 import type { PodVolumes } from './pod-volumes.ts'
 import { ProtectionLog } from './protection.ts'
 import { RaisedAlarms } from './raised-alarms.ts'
-import { MAX_RUNNING, rankOf } from './queue.ts'
+import { BATCH_SIZE, rankOf } from './queue.ts'
 import { Reporter } from './reporter.ts'
 import { type StorageStatus, storageStatus } from './storage-status.ts'
 import { type ApprovalReply, useReplica } from './approvals.ts'
@@ -314,7 +314,7 @@ export class StorageRuntime {
       this.#completeAtMs = nowMs()
       this.#toReview.invalidate()
     }
-    if (!snapshot || snapshot.resources.length <= MAX_RUNNING) return undefined
+    if (!snapshot || snapshot.resources.length <= BATCH_SIZE) return undefined
     const { resources, shown } = snapshot
     const reports = [...this.#knowledge.reports.complete.values()].filter(({ entries }) => entries.length > 0)
     const changed = this.#toReview.take(resources, this.#sharedInputs(), (resource) => [
