@@ -11,7 +11,7 @@ const QUERIES = { status: ['--json', '--verbose', '--statistics'], show: ['--jso
 const MAX_STUCK = { command: 1, query: 3 } as const
 
 const STUCK_CAUSE =
-  'hangs in the kernel and cannot be killed. DRBD 9.3 does that after a snapshot of a frozen file system, until the peer returns or this node reboots'
+  'hangs in the kernel and cannot be killed. DRBD 9.3 does that after a snapshot of a frozen file system, until the peer returns, and after a command that met the removal of a peer. A reboot of this node ends both'
 
 const isWrongNamespace = ({ exitCode, stdout, stderr }: ProgramResult): boolean =>
   exitCode === 10 && (stdout + stderr).includes('different network namespace')

@@ -94,6 +94,8 @@ export interface Connection {
   readonly lossesAtFormerConnect?: number
   /** See new-connections.ts. */
   readonly isBeingSetUp?: true
+  /** When this connection to a diskless peer appeared. Absent once it has connected, or if it is older than the agent. */
+  readonly createdAtMs?: number
   /** How often events2 reported the peer's disk as Inconsistent. A short resync fits between two readings. */
   readonly resyncs?: number
 }

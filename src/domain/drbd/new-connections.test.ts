@@ -10,8 +10,8 @@ const peers = new Set(recorded.connections.map(({ peer }) => peer))
 
 type Reading = readonly [atMs: number, state: Connection['connectionState'] | 'no resource']
 
-/** The last step of a fenced node that has killed its workloads, and may reconnect. */
-function stepWith(isPeerClient: boolean, readings: readonly Reading[]): string | undefined {
+/** The resource as it is marked in the last reading. */
+function markedAfter(isPeerClient: boolean, readings: readonly Reading[]): Resource | undefined {
   const withState = (one: Connection, connectionState: Connection['connectionState']): Connection => ({
     ...one,
     connectionState,
@@ -26,7 +26,12 @@ function stepWith(isPeerClient: boolean, readings: readonly Reading[]): string |
       atMs,
     ),
   )
-  const resource = seen.at(-1)?.[0]
+  return seen.at(-1)?.[0]
+}
+
+/** The last step of a fenced node that has killed its workloads, and may reconnect. */
+function stepWith(isPeerClient: boolean, readings: readonly Reading[]): string | undefined {
+  const resource = markedAfter(isPeerClient, readings)
   return resource && planLoser({ ...quietView(resource, undefined), standing: 'killed', members: peers, confirmedSecondary: peers }).kind
 }
 
@@ -51,4 +56,16 @@ test('a diskless peer that has just become StandAlone may be deleted, so it is c
     [2_000, 'StandAlone'],
   ]
   expect([2_999, 3_000].map((atMs) => stepWith(true, [...closed, [atMs, 'StandAlone']]))).toEqual(['wait', 'run'])
+})
+
+test('a new connection to a diskless peer is dated until it has connected', () => {
+  const createdAt = (isPeerClient: boolean, ...states: readonly Reading[1][]) =>
+    markedAfter(
+      isPeerClient,
+      states.map((state, index) => [1_000 * index, state]),
+    )?.connections[0]?.createdAtMs
+  expect(createdAt(true, 'no resource', 'StandAlone', 'Connecting', 'StandAlone')).toBe(1_000)
+  expect(createdAt(true, 'no resource', 'Connected', 'Connecting')).toBeUndefined()
+  expect(createdAt(true, 'Connecting', 'StandAlone')).toBeUndefined()
+  expect(createdAt(false, 'no resource', 'Connecting')).toBeUndefined()
 })

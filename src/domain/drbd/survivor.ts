@@ -16,7 +16,7 @@ import {
   type Resource,
 } from './model.ts'
 import { planQuorumBack, planWithoutQuorum } from './quorum.ts'
-import { mayBeRemoved } from './removal.ts'
+import { awaitRemoval, mayBeRemoved } from './removal.ts'
 import { repairAdvice } from './skipped.ts'
 import type { SurvivorView } from './survivor-view.ts'
 import { type Doubt, hasJustLostPeer, judgeReplica, lacksData } from './verdict.ts'
@@ -215,7 +215,8 @@ function planUnlock(view: SurvivorView, lost: readonly Connection[]): NextStep {
     if (view.staleReadsUntilMs !== undefined && view.nowMs < view.staleReadsUntilMs) {
       return { kind: 'wait', reason: 'the lost side may still answer reads', untilMs: view.staleReadsUntilMs }
     }
-    return setFencing('unlock', view.resource.name, connection, `${connection.peer} is fenced: the volume may be opened here`)
+    const why = `${connection.peer} is fenced: the volume may be opened here`
+    return awaitRemoval(connection, view.nowMs) ?? setFencing('unlock', view.resource.name, connection, why)
   }
   return staysSuspended(view.resource, ['user']) ?? { kind: 'done', outcome: 'free to be promoted by whoever opens it' }
 }

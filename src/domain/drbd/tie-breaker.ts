@@ -1,9 +1,12 @@
 /** In freeze mode DRBD also waits for diskless peers. These rules continue without one, and need no fence (docs/protocol/freeze-mode.md). Pure. */
+import type { StorageEntry } from '../../consensus/wire/storage-report.ts'
 import { type DrbdCommand, type NextStep, setFencing } from './commands.ts'
 import { optionsOf } from './freeze-mode.ts'
 import type { ReplicaMemory } from './memory.ts'
 import { type Connection, type DiskState, isDisklessPeer, isKnownBehind, type Resource } from './model.ts'
+import { awaitRemoval } from './removal.ts'
 import type { ShownConnection, ShownResource } from './show.ts'
+import type { SurvivorView } from './survivor-view.ts'
 
 /** A diskless peer cannot be outdated, so its shutdown would freeze the writer. Freeze mode is turned off towards it while it is still connected. */
 export function planTieBreakerLeaving(
@@ -54,13 +57,13 @@ export function planThawWithoutTieBreaker(
 
 /**
  * DRBD refuses a promotion while a diskless peer is away. Such a peer cannot write without a replica, so freeze mode is turned off towards
- * it until it returns. @param isIdle whether a peer recently reported that it is not Primary.
+ * it until it returns, if it reports that it is not Primary.
  */
 export function planUnlockWithoutTieBreaker(
-  resource: Resource,
-  shown: ShownResource | undefined,
-  isIdle: (peer: string) => boolean,
+  { resource, shown, memory, nowMs }: Pick<SurvivorView, 'resource' | 'shown' | 'memory' | 'nowMs'>,
+  reportOf: (peer: string) => readonly StorageEntry[] | undefined,
 ): NextStep | undefined {
+  const isIdle = (peer: string): boolean => reportOf(peer)?.every(({ isPrimary }) => !isPrimary) === true
   const { role, volumes, connections } = resource
   const away = connections.filter(({ connectionState }) => connectionState !== 'Connected')
   if (role !== 'Secondary' || connections.some(({ peerRole }) => peerRole === 'Primary')) return undefined
@@ -69,9 +72,12 @@ export function planUnlockWithoutTieBreaker(
   const isSafe =
     volumes.every(({ diskState, isClient }) => isClient || diskState === 'UpToDate') &&
     closed.every((connection) => isDisklessPeer(connection) && optionsOf(shown, connection) !== undefined && isIdle(connection.peer))
-  return first && isSafe
-    ? setFencing('unlock', resource.name, first, `${first.peer} is away, and has no disk: the volume may be opened here`)
-    : undefined
+  if (first === undefined || !isSafe) return undefined
+  const { peer } = first
+  return (
+    awaitRemoval(first, nowMs, { lostAtMs: memory.get(peer)?.lostAtMs, hasRemoved: reportOf(peer)?.length === 0 }) ??
+    setFencing('unlock', resource.name, first, `${peer} is away, and has no disk: the volume may be opened here`)
+  )
 }
 
 /** Excludes Outdated: a skipped replica calls itself UpToDate after the next connect. */

@@ -177,14 +177,21 @@ export const ruleMutations = [
     'if (this.#running.has(resource)) ': '',
     'last.startedAtMs - startedAtMs >= HUNG_AFTER_MS ||': '',
   }),
-  ...caughtBy('src/domain/drbd/new-connections.test', 'domain/drbd/new-connections.ts#NewConnections', {
+  ...caughtBy('src/domain/drbd/new-connections.test', 'domain/drbd/new-connections.ts#knownAfter', {
     'nowMs + DELETE_TIMEOUT_MS': 'nowMs',
+    "connectionState === 'Connected' ? undefined : ": '',
   }),
   ...caughtBy('src/domain/unfence/manual-vms.test', 'domain/unfence/manual-vms.ts#leftoverManual', {
     "&& proof !== ''": '',
     'member.lastFence > spec.epoch &&': '',
   }),
   ...caughtBy(NEXT_STEP, 'domain/drbd/tie-breaker.ts#planTieBreakerLeaving', { 'leaving.has(one.peer)': 'false' }),
+  ...caughtBy(NEXT_STEP, 'domain/drbd/removal.ts#awaitRemoval', {
+    '? DETACH_MS': '? NEXT_STEP_MS',
+    'createdAtMs, lostAtMs)': 'createdAtMs)',
+    'max(createdAtMs, ': 'max(',
+  }),
+  ...caughtBy(NEXT_STEP, 'domain/drbd/survivor.ts#planUnlock', { 'awaitRemoval(connection, view.nowMs) ?? ': '' }),
   ...caughtBy(NEXT_STEP, 'domain/drbd/removal.ts#mayBeRemoved', {
     'isDisklessPeer(connection) &&': '',
     "connection.peerRole === 'Secondary'": 'true',

@@ -1,7 +1,9 @@
 import { describe, expect, test } from 'vitest'
 import { keptAfter, planFactsOf, planned, snapshotOf } from '../../../../test/support/drbd-node.ts'
 import { fencing, first } from '../../../../test/support/protocol-states.ts'
+import { storageEntry } from '../../../../test/support/storage-entry.ts'
 import { readingOf, recordedStatus } from '../../../../test/support/survivor-views.ts'
+import { NO_REPORTS } from '../../../consensus/wire/storage-report.ts'
 import { isFree } from '../commands.ts'
 import { remember } from '../memory.ts'
 import type { Connection, Resource } from '../model.ts'
@@ -69,6 +71,42 @@ describe('a diskless Secondary of a volume without quorum', () => {
     expect(planned(facts, frozen)).toBe('done')
     const help = planned(planFactsOf(first, { ...kept, taken: new Set(['vm-03']) }, 'b1'), writer)
     expect(help).not.toContain('net-options')
+  })
+})
+
+describe('an unused volume whose diskless peer is away', () => {
+  const unused = { ...writer, role: 'Secondary' as const }
+  const away = (change: Partial<Connection> = {}): Resource => ({
+    ...withEnd('b2', { connectionState: 'Connecting', ...change }),
+    role: 'Secondary',
+  })
+  /** The loss is read at 1 s. */
+  const lost = keptAfter(unused, away())
+  const stepAt = (nowMs: number, hasResource: boolean, resource = away(), memory = lost): string => {
+    const { node, incarnation } = first.members.find((member) => member.node === 'b2') ?? expect.unreachable()
+    const entries = hasResource ? [storageEntry('a1', { resource: 'vm-03', isPrimary: false })] : []
+    const reports = { ...NO_REPORTS, complete: new Map([[node, { incarnation, epoch: first.epoch, entries, receivedAtMs: nowMs }]]) }
+    return planned({ ...planFactsOf(first, memory), reports, nowMs }, resource)
+  }
+  const UNLOCK = 'net-options vm-03 2 --fencing=dont-care'
+
+  test('is unlocked after three seconds if that peer still has the resource', () => {
+    expect([stepAt(3_999, true), stepAt(4_000, true)]).toEqual(['wait', UNLOCK])
+  })
+
+  test('waits a minute for LINSTOR to delete the connection if that peer has removed the resource', () => {
+    expect([stepAt(60_999, false), stepAt(61_000, false)]).toEqual(['wait', UNLOCK])
+  })
+
+  test('waits again after LINSTOR has deleted the connection and created it again', () => {
+    const [created, forgotten] = [away({ createdAtMs: 30_000 }), keptAfter(away())]
+    expect([stepAt(89_999, false, created, forgotten), stepAt(90_000, false, created, forgotten)]).toEqual(['wait', UNLOCK])
+  })
+
+  test('is unlocked at once after a fence of that peer, but three seconds after LINSTOR has created the connection again', () => {
+    const fenced = planFactsOf(fencing(first, 'b2'), { ...lost, stated: new Map([['vm-03', new Map([['b2', 1]])]]) })
+    const stepWith = (change: Partial<Connection>): string => planned(fenced, away({ connectionState: 'StandAlone', ...change }))
+    expect([{}, { createdAtMs: 57_001 }, { createdAtMs: 57_000 }].map(stepWith)).toEqual([UNLOCK, 'wait', UNLOCK])
   })
 })
 

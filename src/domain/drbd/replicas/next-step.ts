@@ -16,7 +16,7 @@ import { doubtAboutData, planPromotion, planSurvivor } from '../survivor.ts'
 import { mayLoseMore, planThawWithoutTieBreaker, planTieBreakerLeaving, planUnlockWithoutTieBreaker } from '../tie-breaker.ts'
 import { judgeReplica } from '../verdict.ts'
 import { leavingNodes } from './reports.ts'
-import { connectionView, isIdle, type PlanFacts, survivorView } from './views.ts'
+import { connectionView, type PlanFacts, reportOn, survivorView } from './views.ts'
 
 export function nextStep(facts: PlanFacts, snapshot: KnownDrbd, resource: Resource): NextStep {
   const { state, kept, nowMs } = facts
@@ -136,14 +136,11 @@ const isHealthy = ({ kept }: PlanFacts, membership: Membership, { name, connecti
   !kept.quorum.has(name) &&
   connections.every(({ connectionState }) => connectionState === 'Connected')
 
-function unlockWithoutTieBreaker(
-  facts: PlanFacts,
-  membership: Membership,
-  { resource, shown, fenced, memory }: SurvivorView,
-): NextStep | undefined {
+function unlockWithoutTieBreaker(facts: PlanFacts, membership: Membership, view: SurvivorView): NextStep | undefined {
+  const { resource, fenced, memory } = view
   // A peer whose connection was deleted may have had a replica.
   if (![...memory.keys()].every((peer) => fenced.has(peer) || resource.connections.some((one) => one.peer === peer))) return undefined
-  return planUnlockWithoutTieBreaker(resource, shown, (peer) => isIdle(facts, membership, resource.name, peer))
+  return planUnlockWithoutTieBreaker(view, (peer) => reportOn(facts, membership, resource.name, peer))
 }
 
 /** Fenced peers that have reconnected need no takeover, but their writes may still be missing here. */

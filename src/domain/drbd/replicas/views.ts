@@ -102,7 +102,7 @@ export function reportOn(
 }
 
 /** Whether a node reports in the present epoch that it is not Primary. */
-export const isIdle = (facts: PlanFacts, membership: Membership, resource: string, node: string): boolean =>
+const isIdle = (facts: PlanFacts, membership: Membership, resource: string, node: string): boolean =>
   reportOn(facts, membership, resource, node)?.every(({ isPrimary }) => !isPrimary) === true
 
 /**
