@@ -123,7 +123,10 @@ export function remember(memory: ReplicaMemory, reading: Reading): ReplicaMemory
     const end = connectionState === 'Connected' ? whileConnected(known, peer, reading) : whileAway(known, peer, reading)
     const isReported = reading.statementOf(peer)?.isSkipped === true
     const isJustLost = known.lostAtMs === undefined && connectionState !== 'Connected'
-    const gap = rememberGap(known, resource, connection, { isReported, isJustLost, writer, nowMs: reading.readAtMs })
+    const { connectedAtMs = -Infinity } = end
+    const hasKeptWriter = !hasReturned && writers.some((one) => (memory.get(one.peer)?.connectedAtMs ?? Infinity) < connectedAtMs)
+    const joinedAtMs = hasKeptWriter ? connectedAtMs : undefined
+    const gap = rememberGap(known, resource, connection, { isReported, isJustLost, writer, joinedAtMs, nowMs: reading.readAtMs })
     next.set(peer, Object.assign({}, end, gap))
   }
   // A diskless Secondary has no data of its own, and reads only from the replicas that it is connected to.

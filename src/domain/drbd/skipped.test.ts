@@ -115,7 +115,8 @@ describe('a write of a returning diskless node that reached one of two connected
 
   test('is not assumed after an online verify', () => {
     const minuteLater = [...writerReturns(inSync), ...Array.from({ length: 61 }, () => inSync), complete]
-    expect([gapAfter([inSync, complete]), gapAfter(minuteLater)]).toEqual([undefined, undefined])
+    const connected = remembered(['b1', 'b2'], { lostAtMs: undefined })
+    expect([gapAfter([inSync, complete], false, connected), gapAfter(minuteLater)]).toEqual([undefined, undefined])
   })
 
   test('is not assumed from the blocks that both replicas mark in a network outage', () => {
@@ -209,13 +210,54 @@ test('a replica whose resync is refused disconnects, so that its peer stops wait
   ])
 })
 
-test('a replica that waits ten seconds for the bitmap of a Consistent peer disconnects', () => {
-  const plan = (peerDiskState: 'Consistent' | 'UpToDate', nowMs: number) => {
-    const waiting = withoutWriter(withB1({}, { replicationState: 'WFBitMapT', peerDiskState }))
+test('a replica that waits ten seconds for the bitmap of a Secondary disconnects', () => {
+  const plan = (peerDiskState: 'Consistent' | 'UpToDate', nowMs: number, peerRole: Connection['peerRole'] = 'Secondary') => {
+    const waiting = withoutWriter(withB1({ peerRole }, { replicationState: 'WFBitMapT', peerDiskState }))
     return planRepair(waiting, { ...repairFacts, memory: remember(new Map(), readingOf(waiting, 0)), nowMs })
   }
-  expect([plan('Consistent', 9_999), plan('UpToDate', 10_000)]).toEqual([undefined, undefined])
-  expect(plan('Consistent', 10_000)).toMatchObject({ command: { kind: 'disconnect-force', peer: 'b1' } })
+  const disconnect = { command: { kind: 'disconnect-force', peer: 'b1' } }
+  expect([plan('Consistent', 9_999), plan('UpToDate', 10_000, 'Primary')]).toEqual([undefined, undefined])
+  expect([plan('Consistent', 10_000), plan('UpToDate', 10_000)]).toMatchObject([disconnect, disconnect])
+})
+
+test('a bitmap exchange that was interrupted gets twice the time', () => {
+  const waiting = withoutWriter(withB1({}, { replicationState: 'WFBitMapT' }))
+  const readings = [
+    [waiting, 0],
+    [withoutWriter(away), 10_000],
+    [waiting, 11_000],
+  ] as const
+  const memory = readings.reduce<ReplicaMemory>((known, [one, atMs]) => remember(known, readingOf(one, atMs)), new Map())
+  expect([30_999, 31_000].map((nowMs) => planRepair(waiting, { ...repairFacts, memory, nowMs })?.kind)).toEqual([undefined, 'run'])
+})
+
+describe('a replica that returns to a diskless writer after a short cut', () => {
+  const cut = [inSync, inSync, marked(0)]
+  const times = (count: number, resource: Resource): readonly Resource[] => Array.from({ length: count }, () => resource)
+
+  test('has missed the blocks that the other replica marks for it', () => {
+    expect([gapAfter([...cut, inSync]), gapAfter([...cut, inSync, complete]), gapAfter([...cut, complete])]).toEqual([
+      undefined,
+      'peer',
+      'peer',
+    ])
+  })
+
+  test('has not missed blocks that are marked after a minute, after a resync, or while it is Outdated', () => {
+    const resyncing = withB1({}, { replicationState: 'SyncSource', peerDiskState: 'Inconsistent' })
+    expect(gapAfter([...cut, ...times(61, inSync), complete])).toBeUndefined()
+    expect(gapAfter([...cut, resyncing, inSync, complete])).toBeUndefined()
+    expect(gapAfter([...cut, withB1({}, { peerDiskState: 'Outdated' })])).toBeUndefined()
+  })
+
+  test('does not accuse the other replica with the marks that it made when it lost the writer', () => {
+    expect(gapAfter([inSync, writerLost(away), away, complete, complete])).toBeUndefined()
+  })
+
+  test('has missed them if it does not accept their resync within ten seconds', () => {
+    const offered = withB1({}, { replicationState: 'WFBitMapS', peerDiskState: 'Consistent' })
+    expect([gapAfter([...cut, ...times(10, offered)]), gapAfter([...cut, ...times(11, offered)])]).toEqual([undefined, 'peer'])
+  })
 })
 
 describe('a frozen diskless writer that has regained one replica', () => {

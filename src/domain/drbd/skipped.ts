@@ -2,8 +2,9 @@
  * DRBD can call a replica UpToDate although it missed writes. Both ends remember what they saw until the replica is resynced
  * (docs/protocol/freeze-mode.md, "Skipped replicas"). Pure.
  *
- * There are two causes. A handshake race leaves a connected replica Outdated, and the next reconnect hides that. And a diskless writer that
- * has lost all its replicas resumes without a new data generation, so DRBD resyncs none of those that miss its writes.
+ * There are three causes. A handshake race leaves a connected replica Outdated, and the next reconnect hides that. A diskless writer that
+ * has lost all its replicas resumes without a new data generation, so DRBD resyncs none of those that miss its writes. And one that has
+ * lost a single replica resumes at its return, a moment before it sends writes there.
  */
 import type { NextStep } from './commands.ts'
 import { type Connection, type DiskState, isConnectedUpToDate, isDisklessPeer, isSkippedPeer, type Resource } from './model.ts'
@@ -30,8 +31,10 @@ export interface GapMemory {
   readonly markedKib?: number
   /** Only its presence is persisted. */
   readonly writerReturn?: WriterReturn | undefined
-  /** Since when this end has waited for the bitmap of a peer that is only Consistent. Not persisted. */
+  /** Since when this end has waited for the bitmap of a Secondary. Not persisted. */
   readonly stuckSinceMs?: number | undefined
+  /** How long it had waited when the connection last ended. Not persisted. */
+  readonly stuckForMs?: number | undefined
 }
 
 /** From the return of a diskless writer on, blocks that are marked for the peer are writes that it has missed. */
@@ -54,6 +57,8 @@ export interface GapReading {
   readonly isJustLost: boolean
   /** The diskless Primary, if one is connected. `returned`: it was not connected at the previous reading. */
   readonly writer: 'returned' | 'connected' | undefined
+  /** When the peer connected, if that writer was connected here before. */
+  readonly joinedAtMs?: number | undefined
   readonly nowMs: number
 }
 
@@ -61,7 +66,7 @@ export interface GapReading {
 const REPAIR_AFTER_MS = 2_000
 /** A peer's report may predate a resync by this much. */
 const OLDEST_REPORT_MS = 5_000
-/** DRBD decides on a Consistent disk within a moment. */
+/** Two replicas usually exchange their bitmaps within a moment. */
 const STUCK_AFTER_MS = 10_000
 /** After this time, marks for a connected peer have another cause, such as an online verify. */
 const WRITER_RETURN_MS = 60_000
@@ -112,15 +117,22 @@ export function rememberGap(known: GapMemory, resource: Resource, connection: Co
   if (gap === 'expected' && isDisklessPeer(connection)) gap = undefined
   if (gap === 'expected' && isLeftAlone(resource, connection)) gap = 'peer'
   const isReportCurrent = isReported && nowMs - (known.gapChangedAtMs ?? -Infinity) >= OLDEST_REPORT_MS
+  if (!isResyncing && writerReturn === undefined && markedKib > 0 && hasMissedThaw(known, resource, connection, reading)) gap ??= 'peer'
   if (!isResyncing) gap ??= observedGap(resource, connection, isReportCurrent)
   // The report may predate a resync, but no later one will tell.
   if (isReported && reading.isJustLost && resource.role !== 'Primary' && hasDisk(resource, 'UpToDate')) gap ??= 'hidden'
   if (gap === 'here' && hasDisk(resource, 'UpToDate')) gap = 'hidden'
   const isChanged = isResyncing || (isFault(gap) && !isFault(known.gap))
   const gapChangedAtMs = isChanged ? nowMs : known.gapChangedAtMs
-  const isStuck = connection.volumes.some((one) => one.replicationState === 'WFBitMapT' && one.peerDiskState === 'Consistent')
+  const isStuck = connection.peerRole === 'Secondary' && connection.volumes.some((one) => one.replicationState === 'WFBitMapT')
   const stuckSinceMs = isStuck ? (known.stuckSinceMs ?? nowMs) : undefined
-  return { gap, hasDiverged, gapChangedAtMs, ownResyncs, peerResyncs, markedKib, writerReturn, stuckSinceMs }
+  const isInterrupted = known.stuckSinceMs !== undefined && connection.connectionState !== 'Connected'
+  const stuckForMs = isInterrupted
+    ? nowMs - known.stuckSinceMs
+    : isResyncing || isConnectedUpToDate(connection)
+      ? undefined
+      : known.stuckForMs
+  return { gap, hasDiverged, gapChangedAtMs, ownResyncs, peerResyncs, markedKib, writerReturn, stuckSinceMs, stuckForMs }
 }
 
 function writerReturnAfter(known: GapMemory, connection: Connection, markedKib: number, reading: GapReading): WriterReturn | undefined {
@@ -135,6 +147,18 @@ function writerReturnAfter(known: GapMemory, connection: Connection, markedKib: 
   const atMs = isAway ? nowMs : Math.min(nowMs, last?.atMs ?? -Infinity)
   if (last === undefined || nowMs - atMs > WRITER_RETURN_MS) return undefined
   return { atMs, markedKib: writer === undefined && !isAlone ? markedKib : Math.min(last.markedKib, markedKib), isAlone }
+}
+
+/** The peer has just returned without a resync, while this replica kept the writer. Blocks that are marked for it are then missing there. */
+function hasMissedThaw(
+  known: GapMemory,
+  resource: Resource,
+  connection: Connection,
+  { joinedAtMs = -Infinity, nowMs }: GapReading,
+): boolean {
+  const isUnsynced = nowMs - joinedAtMs <= WRITER_RETURN_MS && (known.gapChangedAtMs ?? -Infinity) < joinedAtMs
+  const isRefused = nowMs - joinedAtMs >= STUCK_AFTER_MS && connection.volumes.some((one) => one.replicationState === 'WFBitMapS')
+  return isUnsynced && hasDisk(resource, 'UpToDate') && (isConnectedUpToDate(connection) || isRefused)
 }
 
 /** This replica now has writes that the peer lacks, so it must not be called the older one. */
@@ -176,8 +200,8 @@ export interface RepairFacts {
 
 /** Resyncs this replica from a peer that has the missing writes. Undefined if it lacks none, or cannot be resynced now. */
 export function planRepair(resource: Resource, { memory, isCurrent, isRefused, nowMs }: RepairFacts): NextStep | undefined {
-  // Seen after both replicas lost their writer: the peer never begins the resync, and neither becomes UpToDate.
-  const stuck = resource.connections.find(({ peer }) => nowMs - (memory?.get(peer)?.stuckSinceMs ?? nowMs) >= STUCK_AFTER_MS)
+  // After a replica has lost its writer, the two ends can disagree on whether they need a resync.
+  const stuck = resource.connections.find(({ peer }) => hasWaitedEnough(memory?.get(peer) ?? {}, nowMs))
   if (stuck !== undefined && resource.role === 'Secondary') return reconnect(resource, stuck, `${stuck.peer} does not begin the resync`)
   const due = skippedBy(memory).filter((peer) => nowMs - (memory?.get(peer)?.gapChangedAtMs ?? -Infinity) >= REPAIR_AFTER_MS)
   if (due.length === 0 || resource.role !== 'Secondary') return undefined
@@ -196,6 +220,10 @@ export function planRepair(resource: Resource, { memory, isCurrent, isRefused, n
     why: `DRBD skipped this replica, and ${peer} has the missing writes`,
   }
 }
+
+/** Each further attempt gets twice the time, so the exchange of a very large bitmap still ends. */
+const hasWaitedEnough = ({ stuckSinceMs = Infinity, stuckForMs = 0 }: GapMemory, nowMs: number): boolean =>
+  nowMs - stuckSinceMs >= Math.max(STUCK_AFTER_MS, 2 * stuckForMs)
 
 /** The agent connects again what it has disconnected (connections.ts). */
 const reconnect = ({ name }: Resource, { peer, peerNodeId }: Connection, why: string): NextStep => ({

@@ -186,6 +186,19 @@ export const ruleMutations = [
     'member.lastFence > spec.epoch &&': '',
   }),
   ...caughtBy(NEXT_STEP, 'domain/drbd/tie-breaker.ts#planTieBreakerLeaving', { 'leaving.has(one.peer)': 'false' }),
+  ...caughtBy('src/domain/drbd/skipped.test', 'domain/drbd/skipped.ts#hasMissedThaw', {
+    'nowMs - joinedAtMs <= WRITER_RETURN_MS': 'joinedAtMs > -Infinity',
+    '(known.gapChangedAtMs ?? -Infinity) < joinedAtMs': 'true',
+    'isConnectedUpToDate(connection) ||': '',
+    '>= STUCK_AFTER_MS': '>= 0',
+  }),
+  ...caughtBy('src/domain/drbd/skipped.test', 'domain/drbd/skipped.ts#rememberGap', { 'writerReturn === undefined && ': '' }),
+  ...caughtBy('src/domain/drbd/skipped.test', 'domain/drbd/skipped.ts#hasWaitedEnough', { '2 * stuckForMs': '0' }),
+  ...caughtBy('src/domain/drbd/replicas/views.test', 'domain/drbd/replicas/views.ts#returningPeers', {
+    'isNeeded(peer) ||': '',
+    ' && suspended.fencing': '',
+    ' && mayBeRead(facts, membership, resource, peer as NodeId)': '',
+  }),
   ...caughtBy(NEXT_STEP, 'domain/drbd/removal.ts#awaitRemoval', {
     '? DETACH_MS': '? NEXT_STEP_MS',
     'createdAtMs, lostAtMs)': 'createdAtMs)',

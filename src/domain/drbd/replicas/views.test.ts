@@ -3,9 +3,10 @@ import { planFactsOf } from '../../../../test/support/drbd-node.ts'
 import { agent, fencing, first, heartbeat, lifeOf, unfencing } from '../../../../test/support/protocol-states.ts'
 import { storageEntry } from '../../../../test/support/storage-entry.ts'
 import { nodeId } from '../../../consensus/protocol/ids.ts'
+import type { Membership } from '../../../consensus/protocol/membership.ts'
 import { NO_REPORTS, type StorageEntry, withPage } from '../../../consensus/wire/storage-report.ts'
 import { NO_REPLICAS } from './stored-replicas.ts'
-import { connectionView } from './views.ts'
+import { connectionView, type PlanFacts } from './views.ts'
 
 test.each([
   [1, false],
@@ -22,23 +23,46 @@ test.each([
   expect(connectionView(facts as never, membership, resource as never).rejoining.has(node)).toBe(isAllowed)
 })
 
+const connection = (peer: string, connectionState: string, peerDiskState = 'DUnknown') => ({
+  peer,
+  connectionState,
+  volumes: [{ peerDiskState, replicationState: 'Established', isPeerClient: false }],
+})
+
+/** The view of a frozen diskless writer on a1. */
+function writerView(facts: PlanFacts, membership: Membership, reported: Record<string, readonly StorageEntry[]>, change: object) {
+  const reports = Object.entries(reported).reduce((known, [name, entries]) => {
+    const page = { kind: 'storage-report', epoch: membership.epoch, sequence: 1, page: 0, pages: 1, entries } as const
+    return withPage(known, { node: nodeId(name), incarnation: lifeOf(nodeId(name)), life: 'one' }, page, facts.nowMs)
+  }, NO_REPORTS)
+  const resource = { name: 'pvc-1', role: 'Primary', suspended: { fencing: true }, volumes: [{ diskState: 'Diskless', isClient: true }] }
+  return connectionView({ ...facts, reports }, membership, { ...resource, ...change } as never)
+}
+
+test('a frozen diskless writer reconnects a replica that DRBD has closed, once that replica has met a current one', () => {
+  const facts = { ...planFactsOf(first, NO_REPLICAS), currentReplicas: () => new Set(['b2']) }
+  const connections = [connection('b1', 'StandAlone'), connection('b2', 'Connected', 'UpToDate')]
+  const reconnects = (isConnected: boolean, change: object = {}): boolean => {
+    const reported = { b1: [storageEntry('b2', { resource: 'pvc-1', isConnected })] }
+    return writerView(facts, first, reported, { connections, ...change }).returning.has('b1')
+  }
+  const withDisk = { volumes: [{ diskState: 'UpToDate', isClient: false }] }
+  const toClient = { connections: [{ ...connections[0], volumes: [{ peerDiskState: 'DUnknown', isPeerClient: true }] }] }
+  expect([reconnects(true), reconnects(true, toClient)]).toEqual([true, false])
+  expect([reconnects(false), reconnects(true, { suspended: { fencing: false } }), reconnects(true, withDisk)]).toEqual([
+    false,
+    false,
+    false,
+  ])
+})
+
 describe('a diskless writer without data, whose replicas on b1 and b2 have killed their workloads', () => {
   const membership = fencing(first, 'b1', 'b2')
-  const connection = (peer: string, connectionState: string, peerDiskState = 'DUnknown') => ({
-    peer,
-    connectionState,
-    volumes: [{ peerDiskState, replicationState: 'Established', isPeerClient: false }],
-  })
   const away = [connection('b1', 'StandAlone'), connection('b2', 'StandAlone')]
 
   function admitsB1(reported: Record<string, readonly StorageEntry[]>, connections = away, ordered: readonly string[] = []): boolean {
-    const facts = planFactsOf(membership, NO_REPLICAS, 'b1', 'b2')
-    const reports = Object.entries(reported).reduce((known, [name, entries]) => {
-      const page = { kind: 'storage-report', epoch: membership.epoch, sequence: 1, page: 0, pages: 1, entries } as const
-      return withPage(known, { node: nodeId(name), incarnation: lifeOf(nodeId(name)), life: 'one' }, page, facts.nowMs)
-    }, NO_REPORTS)
-    const resource = { name: 'pvc-1', role: 'Primary', volumes: [{ diskState: 'Diskless', isClient: true }], connections }
-    return connectionView({ ...facts, reports, ordered: () => new Set(ordered) }, membership, resource as never).rejoining.has('b1')
+    const facts = { ...planFactsOf(membership, NO_REPLICAS, 'b1', 'b2'), ordered: () => new Set(ordered) }
+    return writerView(facts, membership, reported, { connections }).rejoining.has('b1')
   }
 
   test('does not admit a replica that its node has not brought up yet', () => {

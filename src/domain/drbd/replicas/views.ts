@@ -158,13 +158,21 @@ function mayBeRead(facts: PlanFacts, membership: Membership, resource: Resource,
   return isDetached(resource) || (others.length > 0 && others.every(lacksData))
 }
 
-/** DRBD may have closed the connection between two nodes that were fenced together, and neither votes until it is up. */
-function returningPeers({ state, kept }: PlanFacts, membership: Membership, { name, connections }: Resource): ReadonlySet<string> {
+/**
+ * DRBD may have closed the connection between two nodes that were fenced together, and neither votes until it is up. It also closes a
+ * diskless writer's connection to its last replica if that becomes Outdated, and the writer then stays frozen.
+ */
+function returningPeers(facts: PlanFacts, membership: Membership, resource: Resource): ReadonlySet<string> {
+  const { state, kept } = facts
+  const { name, role, suspended, connections } = resource
   const closed = connections.filter(({ connectionState }) => connectionState === 'StandAlone').map(({ peer }) => peer)
   const isBack = (node: string): boolean => memberOf(membership, node as NodeId)?.standing === 'observing'
   const isVoter = (node: string): boolean => memberOf(membership, node as NodeId)?.standing === 'voting'
   const wasLeft = (peer: string): boolean => kept.left.get(name)?.has(peer) === true && !hasConsented(state)
-  return new Set(closed.filter((peer) => wasLeft(peer) || isBack(peer) || (isBack(state.self.node) && isVoter(peer))))
+  const isFrozenClient = role === 'Primary' && isDiskless(resource) && suspended.fencing
+  const isNeeded = (peer: string): boolean =>
+    isFrozenClient && isVoter(peer) && isAway(resource, peer) && mayBeRead(facts, membership, resource, peer as NodeId)
+  return new Set(closed.filter((peer) => wasLeft(peer) || isNeeded(peer) || isBack(peer) || (isBack(state.self.node) && isVoter(peer))))
 }
 
 /**

@@ -79,6 +79,27 @@ const sourceReboots: NodeScenario = {
   },
 }
 
+const SHORT_CUTS = 6
+const SHORT_CUT_MS = 3_000
+
+/** A replica's node is cut off, too briefly for a fence. DRBD 9.3.3 often does not recover from that by itself. */
+const shortCuts: NodeScenario = {
+  name: 'site-short-cuts',
+  run: async (lab) => {
+    await prepareDiskless(lab)
+    const stallsMs: number[] = []
+    while (stallsMs.length < SHORT_CUTS) {
+      await switchPort('b1').cut()
+      await sleep(SHORT_CUT_MS)
+      await switchPort('b1').heal()
+      stallsMs.push(await untilWriting(lab))
+      await sleep(ALONE_MS)
+      for (const name of ['a1', 'b1']) await lab.until(`the replicas on ${name} are in sync`, () => isInSync(lab.machine(name)))
+    }
+    return `the guests write again ${stallsMs.map(inSeconds).join(', ')} after the cuts`
+  },
+}
+
 /** Only DRBD is cut. The test types the commands that `status` and the runbook give. */
 const storageCut: NodeScenario = {
   name: 'site-storage-cut',
@@ -221,6 +242,7 @@ export const SITE_SCENARIOS = [
   sameGeneration('site-same-generation', true),
   sameGeneration('site-same-generation-after-a-cut', false),
   sourceReboots,
+  shortCuts,
   storageCut,
   snapshotAtCut,
   hostDies,
