@@ -7,7 +7,7 @@ import type { PlanFacts } from '../replicas/views.ts'
 
 /** With more at once, the important volumes wait for the CPU behind all others. */
 export const BATCH_SIZE = 16
-/** Each batch costs a save, a reading and a report of all volumes. A fixed number of batches keeps the total cost linear. */
+/** Each batch costs a save, a reading and a report of all volumes. With a fixed size, their total cost would be quadratic. */
 const MAX_BATCHES = 12
 /** A command that takes longer may wait for the kernel. It then needs no CPU, and gives up its place. */
 export const HUNG_AFTER_MS = 500
