@@ -194,7 +194,7 @@ const frozenWritersOf = (value: unknown): ReadonlyMap<string, FrozenWriter> =>
     }),
   )
 
-/** A loop is several times as fast as `Object.fromEntries`, and each save converts every volume. */
+/** A loop is faster than `Object.fromEntries`, and each save converts every volume. */
 function objectOf<T, U>(map: ReadonlyMap<string, T>, convert: (value: T) => U): { readonly [key: string]: U } {
   const object: Record<string, U> = Object.create(null)
   for (const [key, value] of map) object[key] = convert(value)
