@@ -391,7 +391,7 @@ spec:
           annotations:
             runbook_url: docs/runbook.md#roomfencedrbdcommandfails
             summary: 'drbdsetup {{ $labels.command }} fails on {{ $labels.agent_node }}'
-            description: 'A `drbdsetup` command fails repeatedly, and its volumes stay frozen. Do: read the error in the agent''s log. `resume-io` needs a writable `/run/lock` in the pod. A command that hangs in the kernel follows a snapshot of a frozen file system on DRBD 9.3: bring the peer back, or reboot this node.'
+            description: 'A `drbdsetup` command fails repeatedly, and its volumes stay frozen. Do: read the error in the agent''s log. `resume-io` needs a writable `/run/lock` in the pod. If a command hangs in the kernel, as after a snapshot of a frozen file system on DRBD 9.3, bring the peer back, or drain and reboot this node.'
         - alert: RoomfenceFreezeModeMissing
           expr: roomfence_storage_resources_without_freeze_mode > 0
           for: 1h
