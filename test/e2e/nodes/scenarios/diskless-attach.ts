@@ -1,4 +1,4 @@
-/** How long LINSTOR needs to attach twelve volumes on a node without a replica: on a healthy site, and after the loss of a room. */
+/** How long LINSTOR needs to attach twelve volumes on a node without a replica after the loss of a room, and what the agents add. */
 import { VM_IMAGE } from '../build/images.ts'
 import type { Lab } from '../lab/real-nodes.ts'
 import { inSatellite, isInSync, linstor } from '../piraeus/linstor-volumes.ts'
@@ -53,9 +53,12 @@ async function startOn(lab: Lab, node: string): Promise<void> {
   await lab.cluster.kubectl('uncordon', others)
 }
 
+/** linstor-csi leaves a diskless resource in place if its attach was retried. The next attach would then have nothing to do. */
 async function stop(lab: Lab): Promise<void> {
   await lab.cluster.kubectl('scale', 'statefulset', HOLDER, '--replicas=0')
   await lab.until('all volumes are detached', async () => !(await lab.cluster.kubectl('get', 'volumeattachments')).includes('extra-'))
+  await Promise.all(NAMES.map((name) => linstor(`resource-definitions/pvc-${name}/resources/b2`, {}, 'DELETE')))
+  await lab.until('b2 has none of the volumes', async () => !(await inSatellite(lab.machine('b2'), 'drbdsetup status')).includes('extra-'))
 }
 
 /** When the first attach on b2 was requested during the work, and when the last one was done. */
@@ -77,8 +80,6 @@ export const disklessAttach: NodeScenario = {
     const b2 = await prepareDiskless(lab)
     const a1 = lab.machine('a1')
     await createHolder(lab)
-    const healthy = await timeAttach(lab, () => startOn(lab, 'b2'))
-    await stop(lab)
     await startOn(lab, 'a1')
     await prepareDiskless(lab)
     await lab.cluster.kubectl('cordon', 'b1')
@@ -92,7 +93,6 @@ export const disklessAttach: NodeScenario = {
     const unfenced = await unfenceAll(lab, [a1])
     await stop(lab)
     const [requested, attached] = [requestedMs, attachedMs].map((atMs) => inSeconds(atMs - lostAt.getTime()))
-    const afterLoss = `after the loss, it is requested at ${requested} and done at ${attached}, and the last unlock is at ${inSeconds(freeMs)}`
-    return `a healthy attach takes ${inSeconds(healthy.attachedMs - healthy.requestedMs)}; ${afterLoss}; ${unfenced}`
+    return `the attach is requested at ${requested} and done at ${attached}, and the last unlock is at ${inSeconds(freeMs)}; ${unfenced}`
   },
 }
