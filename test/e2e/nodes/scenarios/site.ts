@@ -11,7 +11,7 @@ import { createPool, createThinGroup, inSatellite, isInSync, linstor } from '../
 import { VMS } from '../vm/disks.ts'
 import { prepareDiskless } from './diskless.ts'
 import { stalledBy, timedFailOver } from './drbd.ts'
-import { holdsForAll, inSeconds, machinesIn, mayRun, type NodeScenario, taintKeysOf, writingRuns } from './state.ts'
+import { hasKilled, holdsForAll, inSeconds, machinesIn, mayRun, type NodeScenario, taintKeysOf, writingRuns } from './state.ts'
 import { undisturbed, unfenceAll } from './steps.ts'
 
 /** How long the guests write to one replica alone. */
@@ -34,10 +34,11 @@ const replicasReboot: NodeScenario = {
     await lab.until('a1 is fenced', async () => (await taintKeysOf(lab, a1)).includes(FENCED_TAINT_KEY))
     for (const one of [a1, b1]) one.powerOn()
     // b1 was lost alone, so it returns by itself. The loss of a1 was that of a room.
+    await lab.until('the agent of a1 runs', () => hasKilled(a1))
     const tookMs = await untilWriting(lab)
     const unfenced = await unfenceAll(lab, [a1])
     await lab.until('b1: permit', () => mayRun(b1))
-    return `without b1, ${stall}; they write again ${inSeconds(tookMs)} after the power returned; ${unfenced}`
+    return `without b1, ${stall}; they write again ${inSeconds(tookMs)} after the agent of a1 started; ${unfenced}`
   },
 }
 
@@ -134,6 +135,12 @@ async function pauseDelaysMs({ shell }: Machine): Promise<readonly number[]> {
   })
 }
 
+/** Guests spin while their disks are suspended. In the satellite's cgroup, a command gets the same share of the CPU as LINSTOR's. */
+const asSatellite = ({ shell }: Machine, script: string): Promise<string> =>
+  shell(`pid=$(pgrep --exact java)
+    echo $$ > /sys/fs/cgroup$(cut -d: -f3 /proc/$pid/cgroup)/cgroup.procs
+    nsenter --mount --target $pid sh -c '${script}'`)
+
 /** LINSTOR's two commands for a snapshot surround a link cut. The second one thaws the writers of the room that loses. */
 const snapshotAtCut: NodeScenario = {
   name: 'site-snapshot-at-cut',
@@ -141,10 +148,10 @@ const snapshotAtCut: NodeScenario = {
     const b2 = await prepareDiskless(lab)
     // Room b has to lose the cut.
     const witness = roomToWitness(b2.room)
-    await inSatellite(b2, 'drbdadm suspend-io all')
+    await asSatellite(b2, 'drbdadm suspend-io all')
     // One shell waits and resumes, so that the snapshot ends before the node's permit does.
     const untilFrozen = `minors=$(drbdadm sh-minor all); until [ $(drbdsetup status | grep -c user,fencing) = ${VMS.length} ]; do sleep 0.1; done`
-    const resumed = inSatellite(b2, `sh -c '${untilFrozen}; sleep 1; for minor in $minors; do drbdsetup resume-io $minor; done'`)
+    const resumed = asSatellite(b2, `${untilFrozen}; sleep 1; for minor in $minors; do drbdsetup resume-io $minor; done`)
     const result = await timedFailOver(lab, b2, ['storage'], () => Promise.all([witness.cut(), betweenRooms.cut(), resumed]))
     await Promise.all([witness.heal(), betweenRooms.heal()])
     const delays = (await pauseDelaysMs(b2)).map(inSeconds).join(' and ')
