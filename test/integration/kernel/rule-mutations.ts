@@ -174,6 +174,7 @@ export const ruleMutations = [
   ...caughtBy('src/domain/drbd/runtime/plans.order.test', 'domain/drbd/runtime/queue.ts#CommandQueue', {
     'set(resource, Infinity)': 'set(resource, nowMs)',
     'Math.max(startedAtMs, last.atMs)': 'startedAtMs',
+    'batchSizeFor(resources)': 'BATCH_SIZE',
     'if (this.#running.has(resource)) ': '',
     'last.startedAtMs - startedAtMs >= HUNG_AFTER_MS ||': '',
   }),

@@ -72,10 +72,14 @@ test('a few commands run at a time, and the most important volume is finished fi
   expect(names.filter((name) => !plans.isDone(name))).toEqual([])
 })
 
-test('a node with very many volumes runs a twelfth of their commands at a time', async () => {
-  const many = Array.from({ length: 600 }, (_, index) => ({ name: `r${index}` }))
-  const { started } = await takeover({ known: () => ({ ...known, resources: many }) as unknown as KnownDrbd, nextStep: disconnect })
-  expect(started).toHaveLength(50)
+test('ten times as many volumes need no more batches', async () => {
+  const batches = async (length: number): Promise<number> => {
+    const resources = Array.from({ length }, (_, index) => ({ name: `r${index}` }))
+    const { started } = await takeover({ known: () => ({ ...known, resources }) as unknown as KnownDrbd, nextStep: disconnect })
+    return length / started.length
+  }
+  expect(await batches(200)).toBe(200 / BATCH_SIZE)
+  expect(await batches(2_000)).toBeLessThanOrEqual(200 / BATCH_SIZE)
 })
 
 test('a waiting command is planned again before it starts', async () => {

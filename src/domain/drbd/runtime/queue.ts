@@ -7,8 +7,10 @@ import type { PlanFacts } from '../replicas/views.ts'
 
 /** With more at once, the important volumes wait for the CPU behind all others. */
 export const BATCH_SIZE = 16
-/** Each batch costs a save, a reading and a report of all volumes. With a fixed size, their total cost would be quadratic. */
-const MAX_BATCHES = 12
+/** Up to this many volumes, a batch is followed by readings of its own volumes only. */
+const FEW_VOLUMES = 200
+/** With more, each batch costs a reading, a save and a report of all volumes. So its size grows, and the number of batches does not. */
+const batchSizeFor = (volumes: number): number => BATCH_SIZE + Math.floor(Math.max(0, volumes - FEW_VOLUMES) / 5)
 /** A command that takes longer may wait for the kernel. It then needs no CPU, and gives up its place. */
 export const HUNG_AFTER_MS = 500
 
@@ -68,7 +70,7 @@ export class CommandQueue<T extends Due> {
   next(resources: number, nowMs: number): T | undefined {
     if (this.#waiting.size === 0) return undefined
     for (const [resource, atMs] of this.#running) if (this.#isHung(atMs, nowMs)) this.#running.delete(resource)
-    if (this.#running.size >= Math.max(BATCH_SIZE, Math.floor(resources / MAX_BATCHES))) return undefined
+    if (this.#running.size >= batchSizeFor(resources)) return undefined
     const first = [...this.#waiting.values()].reduce((best, due) => (compareRanks(due.rank, best.rank) < 0 ? due : best))
     this.remove(first.command.resource)
     return first
