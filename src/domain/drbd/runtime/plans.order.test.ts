@@ -72,14 +72,13 @@ test('a few commands run at a time, and the most important volume is finished fi
   expect(names.filter((name) => !plans.isDone(name))).toEqual([])
 })
 
-test('ten times as many volumes need no more batches', async () => {
-  const batches = async (length: number): Promise<number> => {
-    const resources = Array.from({ length }, (_, index) => ({ name: `r${index}` }))
-    const { started } = await takeover({ known: () => ({ ...known, resources }) as unknown as KnownDrbd, nextStep: disconnect })
-    return length / started.length
-  }
-  expect(await batches(200)).toBe(200 / BATCH_SIZE)
-  expect(await batches(2_000)).toBeLessThanOrEqual(200 / BATCH_SIZE)
+test.each([
+  [200, BATCH_SIZE],
+  [2_000, 376],
+])('a node with %i volumes runs %i commands at a time', async (length, size) => {
+  const resources = Array.from({ length }, (_, index) => ({ name: `r${index}` }))
+  const { started } = await takeover({ known: () => ({ ...known, resources }) as unknown as KnownDrbd, nextStep: disconnect })
+  expect(started).toHaveLength(size)
 })
 
 test('a waiting command is planned again before it starts', async () => {

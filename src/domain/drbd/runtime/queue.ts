@@ -7,10 +7,10 @@ import type { PlanFacts } from '../replicas/views.ts'
 
 /** With more at once, the important volumes wait for the CPU behind all others. */
 export const BATCH_SIZE = 16
-/** Up to this many volumes, a batch is followed by readings of its own volumes only. */
-const FEW_VOLUMES = 200
-/** With more, each batch costs a reading, a save and a report of all volumes. So its size grows, and the number of batches does not. */
-const batchSizeFor = (volumes: number): number => BATCH_SIZE + Math.floor(Math.max(0, volumes - FEW_VOLUMES) / 5)
+/** The limit that docs/limits.md states for a node. */
+const SUPPORTED_VOLUMES = 200
+/** A batch can cost a reading, a save and a report of all volumes. Beyond that limit its size grows, so that the cost stays linear. */
+const batchSizeFor = (volumes: number): number => BATCH_SIZE + Math.floor(Math.max(0, volumes - SUPPORTED_VOLUMES) / 5)
 /** A command that takes longer may wait for the kernel. It then needs no CPU, and gives up its place. */
 export const HUNG_AFTER_MS = 500
 
