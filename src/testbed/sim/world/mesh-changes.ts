@@ -48,6 +48,7 @@ export function runMeshCommand(mesh: Mesh, side: MeshSide, command: DrbdCommand,
     case 'invalidate':
       if (!end || linkedPeer(mesh, side, end)?.disk !== 'UpToDate') return false
       copyAnew(mesh, side.node, nowMs + FULL_RESYNC_MS)
+      side.syncSource = end.peer
       return true
     case 'resume-io':
       side.isFrozen = false
@@ -237,7 +238,7 @@ export function loseRace(mesh: Mesh, node: number): void {
   const side = meshSideOn(mesh, node)
   const writer = side && linkedPeers(mesh, side).find(({ isPrimary }) => isPrimary)
   const ends = side && writer ? [endTo(writer, node), endTo(side, writer.node)] : []
-  if (!side || !writer || side.part !== 'replica' || ends.some((end) => end?.isLocked !== true)) return
+  if (!side || !writer || side.part !== 'replica' || side.isPrimary || ends.some((end) => end?.isLocked !== true)) return
   for (const [i, end] of ends.entries()) if (end) loseEnd(mesh, i === 0 ? writer : side, end, nobody)
   side.disk = 'Outdated'
   mesh.isRaceDue = true

@@ -216,9 +216,12 @@ function reviewDisk(mesh: Mesh, side: MeshSide, events: MeshEvents): void {
 
 function changeDisk(mesh: Mesh, side: MeshSide, events: MeshEvents): void {
   if (side.disk === 'Inconsistent') {
-    const source = linkedPeers(mesh, side).find(({ disk }) => disk === 'UpToDate')
+    const sources = linkedPeers(mesh, side).filter(({ disk }) => disk === 'UpToDate')
+    const source = sources.find(({ node }) => node === side.syncSource) ?? sources[0]
+    if (source?.node !== side.syncSource) side.syncSource = undefined
     if (!source || events.nowMs < side.syncedAtMs || !events.passes(side.node, source.node)) return
     side.resyncs += 1
+    side.syncSource = undefined
     side.head = source.head
     side.claim = source.claim
     side.missedAtMs = source.missedAtMs

@@ -69,6 +69,8 @@ export interface MeshSide {
   /** Completed resyncs to this side. */
   resyncs: number
   syncedAtMs: number
+  /** The peer that `invalidate` has named. If the resync is interrupted, it continues from any other. */
+  syncSource?: number | undefined
   hasQuorumOption: boolean
   /** When DRBD comes up; Infinity while the node boots. */
   upAtMs: number
