@@ -46,6 +46,19 @@ describe('a voter', () => {
     expect(made.state.process.nextAttemptAtMs > LATER).toBe(isWaiting)
   })
 
+  it('does not wait for a proposer that the value in the witness fences', () => {
+    const made = listening()
+    made.state.process.witness.register = {
+      incarnation: 'w1',
+      version: 2,
+      membership: first,
+      accepted: { ballot: ballot(3), membership: fence },
+    }
+    const effects = made.hear('b1', { kind: 'prepare', ballot: ballot(7, 'b1'), proposal: noOp, isFinishing: true }, LATER)
+    expect(sent(effects, 'promise')).toHaveLength(1)
+    expect(made.state.process.nextAttemptAtMs).toBeLessThanOrEqual(LATER)
+  })
+
   it('sends nothing before its state is saved', () => {
     const made = listening()
     made.isDiskStuck = true

@@ -3,7 +3,7 @@ import { agreesTo } from './consent.ts'
 import { contactOf } from './contact.ts'
 import { behindForcedVeto, isSuccessor } from './forced.ts'
 import { isUnderstood } from './formats.ts'
-import type { NodeId } from './ids.ts'
+import type { Epoch, NodeId } from './ids.ts'
 import { teach } from './learning.ts'
 import { knownWatchdog } from './lost-watchdogs.ts'
 import { fencedNodes, memberOf, type Membership, nodeVoter, votesOf } from './membership.ts'
@@ -43,6 +43,10 @@ function membershipBefore(state: State, out: Outbox, from: NodeId, next: Members
   return membership
 }
 
+/** The values for this epoch that this voter or the witness has accepted. */
+export const acceptedValues = ({ durable, process }: State, epoch: Epoch): readonly Membership[] =>
+  [durable.accepted, process.witness.register?.accepted].flatMap((one) => (one?.membership.epoch === epoch ? [one.membership] : []))
+
 export function onPrepare(state: State, out: Outbox, from: NodeId, { ballot, proposal, isFinishing }: Prepare, nowMs: number): void {
   const membership = membershipBefore(state, out, from, proposal, nowMs)
   if (!membership || !mayVote(state, membership, proposal)) return
@@ -58,10 +62,9 @@ export function onPrepare(state: State, out: Outbox, from: NodeId, { ballot, pro
     return refuse({ code: 'veto', text: veto })
   }
   changeDurable(state, out, { promised: ballot, round: Math.max(state.durable.round, ballot.round) })
-  // Give the first proposer time to finish, because rivals that outbid each other delay the fence. A node that the accepted value fences
+  // Give the first proposer time to finish, because rivals that outbid each other delay the fence. A node that an accepted value fences
   // cannot finish it, and its retries would keep this voter waiting for ever.
-  const { accepted } = state.durable
-  const canFinish = accepted === undefined || memberOf(accepted.membership, from)?.standing !== 'fenced'
+  const canFinish = acceptedValues(state, proposal.epoch).every((value) => memberOf(value, from)?.standing !== 'fenced')
   if (from !== state.self.node && canFinish)
     state.process.nextAttemptAtMs = Math.max(state.process.nextAttemptAtMs, nowMs + timeoutFactor(state) * state.timings.attemptMs)
   send(state, out, from, { kind: 'promise', ballot, epoch: proposal.epoch, accepted: state.durable.accepted ?? null })

@@ -1,5 +1,5 @@
 /** The proposer's half of choosing an epoch (docs/protocol/choosing.md, "Arbitrate"): prepare, ask the witness last, accept, send. Pure. */
-import { compareBallots } from './acceptor.ts'
+import { acceptedValues, compareBallots } from './acceptor.ts'
 import { hasStatedVersion, isHeard } from './contact.ts'
 import { mayBeOutnumbered, MISSED_READS } from './cut-off.ts'
 import type { Attempt } from './epoch.ts'
@@ -65,9 +65,7 @@ export function propose(state: State, out: Outbox, now: Membership, proposal: Me
   }
   note(out, isFinishing ? 'finishing' : 'proposing', describe(now, proposal))
   ask(state, out, now, state.epoch.attempt, proposal, isFinishing)
-  if (!isFinishing) return
-  for (const known of [state.durable.accepted, state.process.witness.register?.accepted])
-    if (known && known.membership.epoch === proposal.epoch) ask(state, out, now, state.epoch.attempt, known.membership, true)
+  if (isFinishing) for (const value of acceptedValues(state, proposal.epoch)) ask(state, out, now, state.epoch.attempt, value, true)
 }
 
 /** Asks each voter of either membership once. A discovered value may have other voters than the proposal. */
