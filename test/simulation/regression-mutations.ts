@@ -80,6 +80,12 @@ export const regressionMutations: readonly DirectedMutation[] = [
     ...replayed('hostile 201063'),
   },
   {
+    name: 'the witness decides a fence although the voters that are heard have not answered',
+    edits: [edit('consensus/protocol/cut-off.ts#mayBeOutnumbered', ' && statement?.isAcked === false', '')],
+    caughtBy: 'P3 no self-made outage',
+    ...replayed('hostile 47000359'),
+  },
+  {
     name: 'a restarted agent relies on the confirmation of a connection that it has not watched',
     edits: [edit('domain/drbd/memory.ts#whileAway', "|| before.confirmation === 'restored'", '')],
     caughtBy: 'P4 no stale start',

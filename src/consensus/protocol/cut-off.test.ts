@@ -4,6 +4,7 @@ import { contactOf } from './contact.ts'
 import { isOutnumbered, mayBeOutnumbered } from './cut-off.ts'
 import type { Attempt } from './epoch.ts'
 import { nodeId } from './ids.ts'
+import { nodeVoter } from './membership.ts'
 
 const NOW_MS = 100_000
 
@@ -38,15 +39,18 @@ it.each<readonly [string, View, boolean]>([
 })
 
 it.each([
-  ['its room peer was last heard before the attempt', { heardAtMs: NOW_MS - 1_000 }, true],
-  ['its room peer was heard during the attempt', { heardAtMs: NOW_MS }, false],
-  ['its room peer has a slow disk and sends only signs of life', { heardAtMs: NOW_MS - 1_000, aliveAtMs: NOW_MS }, false],
-])('decides whether b2 delays a fence of room a if %s', (_, contact, expected) => {
+  ['its room peer is heard, but has not answered', { heardAtMs: NOW_MS, statement: { isAcked: true } }, false, true],
+  ['its room peer states that it has no majority', { heardAtMs: NOW_MS, statement: { isAcked: false } }, false, false],
+  ['its room peer stated that only before the attempt', { heardAtMs: NOW_MS - 1_000, statement: { isAcked: false } }, false, true],
+  ['its room peer has promised', { heardAtMs: NOW_MS - 1_000 }, true, false],
+  ['its room peer has a slow disk and sends only signs of life', { heardAtMs: NOW_MS - 1_000, aliveAtMs: NOW_MS }, false, false],
+])('decides whether b2 delays a fence of room a if %s', (_, contact, hasPromised, expected) => {
   const { state } = agent('b2')
   Object.assign(contactOf(state, nodeId('b1')), contact)
   const acks = first.members.map(({ node, incarnation }) => ({ node, incarnation, epoch: first.epoch, agoMs: 500 }))
   Object.assign(state.process.witness, { memory: { acks, startedAgoMs: NOW_MS }, answeredAtMs: NOW_MS })
-  const attempt = { value: fencing(first, 'a1', 'a2'), promises: new Set(), startedAtMs: NOW_MS - 300 } as Attempt
+  const promises = new Set(hasPromised ? [nodeVoter(nodeId('b1'), lifeOf(nodeId('b1')))] : [])
+  const attempt = { value: fencing(first, 'a1', 'a2'), promises, startedAtMs: NOW_MS - 300 } as Attempt
   expect(isOutnumbered(state, first, NOW_MS)).toBe(false)
   expect(mayBeOutnumbered(state, first, attempt, NOW_MS)).toBe(expected)
 })

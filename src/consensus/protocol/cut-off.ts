@@ -72,17 +72,19 @@ export function isOutnumbered(
 }
 
 /**
- * A node still counts as heard for `detectMs` after its link has failed, but its veto no longer arrives. So before the witness decides a
- * fence for silence, only the nodes that were heard during this attempt count for this side. A node with a slow disk sends only bare signs.
+ * A voter that is heard may not have received the prepare, or its veto may be lost. So before the witness decides a fence for silence, only
+ * the voters that have promised count for this side. So do those that may be unable to: a node with a slow disk, which sends only bare
+ * signs, and one that states that it has no majority.
  */
 export function mayBeOutnumbered(state: State, now: Membership, attempt: Attempt, nowMs: number): boolean {
   const { value, hasAdopted, promises, startedAtMs } = attempt
   const isForSilence = (node: NodeId): boolean =>
     !consentedNodes(value).has(node) && !confirmationIn(value, value.epoch)?.nodes.includes(node)
   const isOnThisSide = (node: NodeId): boolean => {
-    const { heardAtMs, aliveAtMs } = contactOf(state, node)
+    const { heardAtMs, aliveAtMs, statement } = contactOf(state, node)
+    const isUnable = aliveAtMs >= startedAtMs || (heardAtMs >= startedAtMs && statement?.isAcked === false)
     const hasPromised = now.members.some((one) => one.node === node && promises.has(nodeVoter(node, one.incarnation)))
-    return node === state.self.node || hasPromised || Math.max(heardAtMs, aliveAtMs) >= startedAtMs
+    return node === state.self.node || hasPromised || isUnable
   }
   return !hasAdopted && newlyFenced(now, value).some(isForSilence) && isOutnumbered(state, now, nowMs, isOnThisSide)
 }

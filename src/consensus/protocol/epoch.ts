@@ -15,6 +15,7 @@ export interface Attempt {
   hasAdopted: boolean
   /** Nodes to which prepare was sent. */
   readonly asked: Set<NodeId>
+  askedAtMs: number
   readonly promises: Set<VoterKey>
   /** Voters that promised and had accepted nothing for this epoch. They can no longer accept a lower ballot. */
   readonly unbound: Set<VoterKey>

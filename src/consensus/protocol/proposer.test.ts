@@ -17,6 +17,7 @@ function proposing(accepted?: Accepted, members: Membership = first, roomMates: 
     isAnswering: true,
     isSlow: false,
   }
+  const network = { preparesToLose: 0 }
   let sequence = 0
   const swaps: Extract<WitnessRequest, { kind: 'swap' }>[] = []
   const accepts: { readonly message: Extract<Message, { kind: 'accept' }>; readonly registered: Membership | undefined }[] = []
@@ -40,6 +41,7 @@ function proposing(accepted?: Accepted, members: Membership = first, roomMates: 
       if (message.kind === 'accept' && to === 'a2') accepts.push({ message, registered: register.now.accepted?.membership })
       // To itself at once, as the shell does; a2 answers as a voter that objects to nothing.
       if (to === 'a1') take(made.give({ kind: 'message', from: to, incarnation: lifeOf(to), message }, nowMs), nowMs)
+      if (to === 'a2' && message.kind === 'prepare' && network.preparesToLose-- > 0) continue
       if (roomMates.includes(to) && message.kind === 'prepare' && made.state.durable.membership === members)
         take(made.hear(to, { kind: 'promise', ballot: message.ballot, epoch: message.proposal.epoch, accepted: null }, nowMs), nowMs)
       if (roomMates.includes(to) && message.kind === 'accept')
@@ -56,7 +58,7 @@ function proposing(accepted?: Accepted, members: Membership = first, roomMates: 
       take(made.give({ kind: 'tick' }, nowMs), nowMs)
     }
   }
-  return { made, register, swaps, accepts, run, take }
+  return { made, register, network, swaps, accepts, run, take }
 }
 
 describe('a proposer that needs the witness', () => {
@@ -66,6 +68,16 @@ describe('a proposer that needs the witness', () => {
     expect(swaps.map((swap) => swap.kind === 'swap' && swap.register.accepted && isFence(swap.register.accepted.membership))[0]).toBe(true)
     expect(accepts.length).toBeGreaterThan(0)
     for (const { message, registered } of accepts) expect(registered).toBe(message.membership)
+  })
+
+  it('repeats a lost prepare in the same attempt if the witness hears the other room', () => {
+    const { register, network, swaps, run } = proposing()
+    const acks = first.members.map(({ node, incarnation }) => ({ node, incarnation, epoch: first.epoch, agoMs: 0 }))
+    register.memory = { acks, startedAgoMs: 60_000 }
+    network.preparesToLose = 2
+    run(100, 6_000)
+    expect(network.preparesToLose).toBeLessThan(0)
+    expect(swaps[0]?.register.accepted?.ballot).toEqual(ballot(1))
   })
 
   it('adopts a register value with a lower ballot', () => {

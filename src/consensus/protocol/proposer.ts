@@ -56,6 +56,7 @@ export function propose(state: State, out: Outbox, now: Membership, proposal: Me
     highest: undefined,
     hasAdopted: false,
     asked: new Set(),
+    askedAtMs: nowMs,
     promises: new Set(),
     unbound: new Set(),
     ruledOut: 'no',
@@ -179,13 +180,23 @@ function advancePrepare(state: State, out: Outbox, now: Membership, attempt: Att
   const witness = now.witness?.isVoting && !state.process.witness.isStale ? witnessVoter(now.witness.incarnation) : undefined
   const hasWith = (voter: VoterKey): boolean => voter === witness || has(voter)
   if (witness === undefined || !isDecidedBy(now, value, hasWith)) return ruleOut(state, out, now, attempt, witness, nowMs)
-  const waitMs = state.timings.heartbeatMs * PROMISE_WAIT_HEARTBEATS
   const isAnswered = voterNodes(now, value).every((node) => !isHeard(state, node, nowMs) || promises.has(keyOf(now, node)))
-  if (!isAnswered && nowMs - attempt.startedAtMs < waitMs) return
-  if (mustWaitForOthers(state, now, attempt, nowMs) || mayBeOutnumbered(state, now, attempt, nowMs)) return
+  if (!isAnswered && nowMs - attempt.startedAtMs < promiseWaitMs(state)) return
+  if (mayBeOutnumbered(state, now, attempt, nowMs)) return askAgain(state, out, now, attempt, nowMs)
+  if (mustWaitForOthers(state, now, attempt, nowMs)) return
   // A rolled-back register is detected by the versions that the other voters of this majority remember.
   if (now.members.some((member) => promises.has(nodeVoter(member.node, member.incarnation)) && !hasStatedVersion(state, member))) return
   readWitness(state, out, now, attempt, nowMs)
+}
+
+const promiseWaitMs = ({ timings }: State): number => timings.heartbeatMs * PROMISE_WAIT_HEARTBEATS
+
+/** A prepare or its answer may be lost. Waiting for the next attempt would use up the preferred room's head start. */
+function askAgain(state: State, out: Outbox, now: Membership, attempt: Attempt, nowMs: number): void {
+  if (nowMs - attempt.askedAtMs < promiseWaitMs(state)) return
+  attempt.askedAtMs = nowMs
+  for (const node of attempt.asked) if (!attempt.promises.has(keyOf(now, node))) attempt.asked.delete(node)
+  ask(state, out, now, attempt, attempt.value, attempt.isFinishing)
 }
 
 /**

@@ -135,6 +135,7 @@ const writers: Readonly<Record<string, Readonly<Record<string, readonly string[]
     highest: ['proposer'],
     hasAdopted: ['proposer'],
     asked: ['proposer'],
+    askedAtMs: ['proposer'],
     promises: ['proposer'],
     unbound: ['proposer'],
     ruledOut: ['proposer'],

@@ -66,6 +66,9 @@ export const ruleMutations = [
   }),
   ...caughtBy(SELF_RESET, 'consensus/protocol/running.ts#isCleared', { ' && workloads.isEmpty === true': '' }),
   ...caughtBy('src/consensus/protocol/acceptor', 'consensus/protocol/acceptor.ts#onPrepare', { ' && canFinish': '' }),
+  ...caughtBy('src/consensus/protocol/acceptor', 'consensus/protocol/acceptor.ts#acceptedValues', {
+    ', process.witness.register?.accepted': '',
+  }),
   ...caughtBy('src/consensus/protocol/consent.step', 'consensus/protocol/running.ts#reviewShutdown', {
     ' && !isFenceExpected(state, nowMs)': '',
   }),
@@ -241,10 +244,16 @@ export const ruleMutations = [
     'isIdentified || ': '',
     ' && losses === memory.peerLosses': '',
   }),
+  ...caughtBy('src/consensus/protocol/proposer', 'consensus/protocol/proposer.ts#advancePrepare', {
+    'askAgain(state, out, now, attempt, nowMs)': 'undefined',
+  }),
   ...caughtBy('src/consensus/protocol/cut-off', 'consensus/protocol/cut-off.ts', {
     'isOwnRoomSplit && ': '',
     'lead < 0': 'true',
-    'Math.max(heardAtMs, aliveAtMs)': 'heardAtMs',
+    'aliveAtMs >= startedAtMs || ': '',
+    'heardAtMs >= startedAtMs && ': '',
+    'statement?.isAcked === false': 'false',
+    ' || hasPromised': '',
     'Math.min(agoMs, memory.startedAgoMs)': 'agoMs',
     'nowMs - seenAtMs < timings.detectNodeMs': 'false',
   }),
