@@ -197,13 +197,14 @@ function isOutOfReach(mesh: Mesh, side: MeshSide): boolean {
   return near.some((peer) => linkedPeers(mesh, peer).some(isMissed))
 }
 
-/** All replicas are present and none is newer, so this one is used. */
+/** All replicas are present and none is newer, so this one is used. A Consistent disk does not wait for diskless nodes. */
 function isNewestOfAll(mesh: Mesh, side: MeshSide): boolean {
   const peers = linkedPeers(mesh, side)
+  const isAwaited = ({ peer }: MeshEnd): boolean => side.disk !== 'Consistent' || meshSideOn(mesh, peer)?.part === 'replica'
   return (
     peers.length > 0 &&
     !(side.disk === 'Consistent' && mesh.isFreezeMode && peers.some(isDetached)) &&
-    peers.length === side.ends.length &&
+    side.ends.every((end) => linkedPeer(mesh, side, end) !== undefined || !isAwaited(end)) &&
     peers.every(({ disk, claim }) => disk === 'Inconsistent' || disk === 'Diskless' || (disk !== 'UpToDate' && contains(side.claim, claim)))
   )
 }
