@@ -38,7 +38,7 @@ export const storageMutations: readonly ScenarioMutation[] = [
   },
   {
     name: 'an inherited takeover is no proof',
-    edits: [edit('domain/drbd/replicas/own-replicas.ts#shownEntries', '|| isSettled(peer)', '')],
+    edits: [edit('domain/drbd/replicas/own-replicas.ts#shownEntries', '|| isTakenOver(peer)', '')],
     scenario: 'replica-rebuilt-after-node-lost',
   },
   {

@@ -85,6 +85,8 @@ export interface Reading {
   readonly isCurrent?: boolean | undefined
   /** This node has never been fenced, so no peer has continued without it. */
   readonly isNeverFenced?: boolean | undefined
+  /** Whether the takeover from a peer is complete for its present fence. */
+  readonly isTakenOver?: ((peer: string) => boolean) | undefined
   /** Peers that this agent unlocked. They still have freeze mode at their own end. */
   readonly unlocked?: ReadonlySet<string> | undefined
   readonly statementOf: (peer: string) => PeerStatement | undefined
@@ -126,7 +128,15 @@ export function remember(memory: ReplicaMemory, reading: Reading): ReplicaMemory
     const { connectedAtMs = -Infinity } = end
     const hasKeptWriter = !hasReturned && writers.some((one) => (memory.get(one.peer)?.connectedAtMs ?? Infinity) < connectedAtMs)
     const joinedAtMs = hasKeptWriter ? connectedAtMs : undefined
-    const gap = rememberGap(known, resource, connection, { isReported, isJustLost, writer, joinedAtMs, nowMs: reading.readAtMs })
+    const isTakenOver = reading.isTakenOver?.(peer) === true
+    const gap = rememberGap(known, resource, connection, {
+      isReported,
+      isJustLost,
+      writer,
+      joinedAtMs,
+      isTakenOver,
+      nowMs: reading.readAtMs,
+    })
     next.set(peer, Object.assign({}, end, gap))
   }
   // A diskless Secondary has no data of its own, and reads only from the replicas that it is connected to.

@@ -48,6 +48,10 @@ describe('a write of a returning diskless node that reached one of two connected
     expect([gapAfter([...writerReturns(inSync), complete]), gapAfter([inSync, writerLost(inSync), complete])]).toEqual(['peer', 'peer'])
   })
 
+  test('is not assumed from the marks that an agent finds after a boot', () => {
+    expect(gapAfter([complete, complete], false, rebooted(keptAfter(inSync)).memory.get(inSync.name))).toBeUndefined()
+  })
+
   test('marks the other replica until a full resync, even if that is Outdated', () => {
     const outdated: Resource = { ...lacking, volumes: lacking.volumes.map((one) => ({ ...one, diskState: 'Outdated' })) }
     expect([gapAfter([lacking]), gapAfter([outdated, { ...lacking, resyncs: 1 }], true)]).toEqual([undefined, 'hidden'])
@@ -154,6 +158,19 @@ describe('a replica that is away while a diskless node returns and writes', () =
 
   test('is noticed by an agent that starts after the writer has returned', () => {
     expect(gapAfter([marked(276), marked(280)], false, remembered(['b1', 'b2'], { lostAtMs: undefined }))).toBe('expected')
+  })
+
+  test.each([
+    [true, 'expected'],
+    [false, undefined],
+  ])('is assumed from the marks at an agent’s first reading if the takeover from it is complete: %s', (isTakenOver, gap) => {
+    const before = remembered(['b1', 'b2'], { lostAtMs: undefined })
+    expect(remember(before, readingOf(marked(276), 0, { isTakenOver: () => isTakenOver })).get('b1')?.gap).toBe(gap)
+  })
+
+  test('is not assumed after a takeover if no writer has returned', () => {
+    const before = remembered(['b1'], { lostAtMs: undefined })
+    expect(remember(before, readingOf(withoutWriter(marked(276)), 0, { isTakenOver: () => true })).get('b1')?.gap).toBeUndefined()
   })
 
   test('is noticed if it left after the writer returned, and the writer resumes much later', () => {

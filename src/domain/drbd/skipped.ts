@@ -41,7 +41,10 @@ export interface GapMemory {
 interface WriterReturn {
   /** When the writer returned, or the peer was last away. */
   readonly atMs: number
-  /** These marks mean nothing: a replica that loses the writer marks its recent writes, which the peer may have too. */
+  /**
+   * These marks mean nothing: a replica that loses the writer marks its recent writes, which the peer may have too. After a takeover all
+   * marks count, because the writer may have resumed before the first reading, and may write only to blocks that are already marked.
+   */
   readonly markedKib: number
   /** The peer has been away ever since. */
   readonly isAlone: boolean
@@ -59,6 +62,8 @@ export interface GapReading {
   readonly writer: 'returned' | 'connected' | undefined
   /** When the peer connected, if that writer was connected here before. */
   readonly joinedAtMs?: number | undefined
+  /** The takeover from the fenced peer is complete, so a writer may continue without it. */
+  readonly isTakenOver: boolean
   readonly nowMs: number
 }
 
@@ -136,16 +141,18 @@ export function rememberGap(known: GapMemory, resource: Resource, connection: Co
 }
 
 function writerReturnAfter(known: GapMemory, connection: Connection, markedKib: number, reading: GapReading): WriterReturn | undefined {
-  const { writer, nowMs } = reading
+  const { writer, isTakenOver, nowMs } = reading
   if (isDisklessPeer(connection)) return undefined
   const isAway = connection.connectionState !== 'Connected'
   // A new process does not know whether the writer has just returned.
   const isNew = writer === 'returned' || (writer === 'connected' && isAway && known.markedKib === undefined)
+  // Marks at its first reading do not count even for a connected peer: DRBD can leave old ones at either end.
   const last = isNew ? { atMs: nowMs, markedKib: known.markedKib ?? markedKib, isAlone: true } : known.writerReturn
   const isAlone = last?.isAlone === true && isAway
   // DRBD marks a block seconds after its write, so the time counts from the peer's return.
   const atMs = isAway ? nowMs : Math.min(nowMs, last?.atMs ?? -Infinity)
   if (last === undefined || nowMs - atMs > WRITER_RETURN_MS) return undefined
+  if (isAlone && isTakenOver) return { atMs, markedKib: 0, isAlone }
   return { atMs, markedKib: writer === undefined && !isAlone ? markedKib : Math.min(last.markedKib, markedKib), isAlone }
 }
 

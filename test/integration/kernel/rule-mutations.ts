@@ -160,6 +160,9 @@ export const ruleMutations = [
   ...caughtBy('src/domain/drbd/skipped.test', 'domain/drbd/skipped.ts', {
     "reading.writer === 'returned' || ": '',
     'known.markedKib === undefined': 'false',
+    'known.markedKib ?? markedKib': 'known.markedKib ?? 0',
+    'isAlone && isTakenOver': 'false',
+    ' && isTakenOver)': ')',
     "gap === 'expected' && isDisklessPeer(connection)": 'false',
     'Math.min(nowMs, last?.atMs ?? -Infinity)': '(last?.atMs ?? -Infinity)',
     'isIncomplete || (isTarget': '(isTarget && false',

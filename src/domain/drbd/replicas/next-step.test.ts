@@ -2,7 +2,6 @@ import { describe, expect, test } from 'vitest'
 import { keptAfter, planFactsOf, planned, snapshotOf } from '../../../../test/support/drbd-node.ts'
 import { agent, fencing, first, heartbeat } from '../../../../test/support/protocol-states.ts'
 import { recordedStatus } from '../../../../test/support/survivor-views.ts'
-import { nodeId } from '../../../consensus/protocol/ids.ts'
 import { NO_REPORTS, withPage } from '../../../consensus/wire/storage-report.ts'
 import type { Resource } from '../model.ts'
 import { nextStep } from './next-step.ts'
@@ -115,7 +114,6 @@ describe('the report', () => {
     ownEntries({
       snapshot: snapshotOf(resource, ...unlocked),
       membership: { ...first, format },
-      self: nodeId('b1'),
       kept,
       awaited: [],
       isDone: () => true,

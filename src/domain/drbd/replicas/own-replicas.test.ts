@@ -63,7 +63,6 @@ describe('the report of a local replica', () => {
     ownEntries({
       snapshot: known(resource),
       membership,
-      self: nodeId('a2'),
       kept,
       awaited: [],
       isDone: () => isDone,
@@ -71,14 +70,14 @@ describe('the report of a local replica', () => {
     })
 
   test('is absent while the state is unknown, and empty without DRBD', () => {
-    const asked = { membership: first, self: nodeId('a2'), kept: NO_REPLICAS, awaited: [], isDone: () => true, isCurrent: () => false }
+    const asked = { membership: first, kept: NO_REPLICAS, awaited: [], isDone: () => true, isCurrent: () => false }
     expect(ownEntries({ ...asked, snapshot: { kind: 'unknown', reason: 'x' } })).toBeUndefined()
     expect(entriesOf(replica(), undefined)).toBeUndefined()
     expect(ownEntries({ ...asked, snapshot: { kind: 'absent', readAtMs: 0 } })).toEqual([])
   })
 
   test('is not empty while DRBD is still starting', () => {
-    const asked = { membership: first, self: nodeId('a2'), kept: cut, isDone: () => true, isCurrent: () => false }
+    const asked = { membership: first, kept: cut, isDone: () => true, isCurrent: () => false }
     const notUp = { resource: name, peer: 'b1', isOwnUpToDate: false, isConnected: false, isPeerUpToDate: false, isCutByForce: false }
     expect(ownEntries({ ...asked, awaited: [name], snapshot: { kind: 'absent', readAtMs: 0 } })).toMatchObject([notUp])
     const others = { ...known(replica()), resources: [] }
@@ -107,7 +106,7 @@ describe('the report of a local replica', () => {
         rrConflict: undefined,
       }))
       const snapshot = { ...known(writer), shown: [{ name, ...options, connections }] }
-      const asked = { membership: fenced, self: nodeId('a2'), kept: NO_REPLICAS, awaited: [], isDone: () => true, isCurrent: () => false }
+      const asked = { membership: fenced, kept: NO_REPLICAS, awaited: [], isDone: () => true, isCurrent: () => false }
       return ownEntries({ ...asked, snapshot })?.map(({ hasFreezeMode }) => hasFreezeMode)
     }
     expect([stated(true), stated(false)]).toEqual([[true], [false]])
@@ -149,7 +148,6 @@ test('still lists a fenced peer whose connection was deleted, as lost, and as fr
     ownEntries({
       snapshot: known(removed),
       membership,
-      self: nodeId('a2'),
       kept: cut,
       awaited: [],
       isDone: () => isDone,

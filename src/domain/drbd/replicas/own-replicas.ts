@@ -11,7 +11,7 @@ import { isConnectedUpToDate, isDetached, isDiskless, isDisklessPeer, named, typ
 import { survivesLossOf } from '../verdict.ts'
 import { hasSkipped, skippedBy } from '../skipped.ts'
 import { statedPeers } from './freeze-statements.ts'
-import { basesOf, FORMAT_WITH_VERDICTS } from './saved-verdicts.ts'
+import { FORMAT_WITH_VERDICTS, isSettled } from './saved-verdicts.ts'
 import type { KeptReplicas } from './stored-replicas.ts'
 
 /** An old reading counts as unknown. */
@@ -23,7 +23,6 @@ export function freshSnapshot(snapshot: DrbdSnapshot, readEveryMs: number, nowMs
 export interface OwnReplicas {
   readonly snapshot: DrbdSnapshot
   readonly membership: Membership | undefined
-  readonly self: NodeId
   readonly kept: KeptReplicas
   /** See `awaitedResources`. */
   readonly awaited: readonly string[]
@@ -73,11 +72,7 @@ const NOT_UP = {
 export const FORMAT_WITH_DISK_FLAGS = 3
 const FORMAT_WITH_LOSSES = 4
 
-function shownEntries(
-  { self, kept, isDone, isCurrent }: OwnReplicas,
-  snapshot: KnownDrbd,
-  membership: Membership,
-): readonly StorageEntry[] {
+function shownEntries({ kept, isDone, isCurrent }: OwnReplicas, snapshot: KnownDrbd, membership: Membership): readonly StorageEntry[] {
   const fenced = new Set<string>(fencedNodes(membership))
   const isLost = (peer: string): boolean => peer !== '' && (fenced.has(peer) || memberOf(membership, peer as NodeId) === undefined)
   const hasDiskFlags = formatOf(membership) >= FORMAT_WITH_DISK_FLAGS
@@ -95,7 +90,7 @@ function shownEntries(
     // A diskless node may have attached after the fence. It needs no statement, because a frozen writer waits for every replica.
     const isKnownFrozen = (peer: string): boolean => isClient || statedPeers(kept.stated, membership, name).has(peer)
     // A complete takeover, here or on the source of this replica, has shown that the peer is frozen or has stopped.
-    const isSettled = (peer: string): boolean => basesOf(kept.verdicts.get(name), membership, self).settled.has(peer)
+    const isTakenOver = (peer: string): boolean => isSettled(kept.verdicts.get(name), membership, peer)
     // A Primary that was thawed keeps writing without the peers that it had lost.
     const isWriting = role === 'Primary' && !suspended.fencing
     // A peer stays lost when LINSTOR deletes its connection.
@@ -120,7 +115,7 @@ function shownEntries(
         hasFreezeMode: mayFreeze && connection !== undefined && isFreezing(shown, connection) && (isConnected || !isWriting),
         isUnlocked: isFree && isLost(peer),
         isCutByForce:
-          isClosed && fenced.has(peer) && ((kept.touched.get(name)?.has(peer) === true && isKnownFrozen(peer)) || isSettled(peer)),
+          isClosed && fenced.has(peer) && ((kept.touched.get(name)?.has(peer) === true && isKnownFrozen(peer)) || isTakenOver(peer)),
         ...(hasDiskFlags && isPeerSkipped && { isPeerSkipped }),
         ...(hasDiskFlags && isDetached(resource) && { isDetached: true }),
         ...(hasLosses && isConnected && { losses: connection.losses ?? 0 }),

@@ -51,6 +51,10 @@ export const isStillCurrent = (saved: SavedVerdict | undefined, membership: Memb
   presentFence(membership, self) === undefined &&
   saved.epoch >= (memberOf(membership, self)?.lastFence ?? Infinity)
 
+/** Whether the takeover from a peer is complete for its present fence. */
+export const isSettled = (saved: SavedVerdict | undefined, membership: Membership, peer: string): boolean =>
+  saved?.bases.has(peer) === true && saved.bases.get(peer) === presentFence(membership, peer)
+
 /** The parts of a saved verdict that hold under this membership. */
 export function basesOf(
   saved: SavedVerdict | undefined,
@@ -60,7 +64,7 @@ export function basesOf(
   const peersWith = (holds: (basis: Basis, peer: string) => boolean): ReadonlySet<string> =>
     new Set([...(saved?.bases ?? [])].flatMap(([peer, basis]) => (holds(basis, peer) ? [peer] : [])))
   return {
-    settled: peersWith((basis, peer) => basis === presentFence(membership, peer)),
+    settled: peersWith((_, peer) => isSettled(saved, membership, peer)),
     covered: peersWith(() => isStillCurrent(saved, membership, self)),
     dependent: peersWith((basis) => basis !== 'connected'),
   }

@@ -25,7 +25,7 @@ import { isCurrent, keepStatements, type StatementFacts, wasFenced } from '../re
 import { judgementOf } from '../replicas/judgement.ts'
 import { awaitedResources, freshSnapshot, isRemovedFrom, replicasIn } from '../replicas/own-replicas.ts'
 import { isNewReport, NO_STATEMENTS, peerStatements, reportedBy } from '../replicas/reports.ts'
-import { afterAcks, isStillCurrent } from '../replicas/saved-verdicts.ts'
+import { afterAcks, isSettled, isStillCurrent } from '../replicas/saved-verdicts.ts'
 import { NOTHING_STEADY, type Steady, steadyAfter } from '../replicas/steady-connections.ts'
 import { afterReading, marksAfterReading, mayTrustReplica, type ReadingOf, withoutLostDisks } from '../replicas/stored-changes.ts'
 import type { KeptReplicas } from '../replicas/stored-replicas.ts'
@@ -150,6 +150,7 @@ export class Knowledge {
       unlocked: unlocked.get(name),
       ...statementsOf(name),
       isCurrent: now && isStillCurrent(verdicts.get(name), now, state().self.node),
+      isTakenOver: now && ((peer) => isSettled(verdicts.get(name), now, peer)),
       isNeverFenced: state().epoch.own?.lastFence === 0,
     })
     const after = afterReading(memory.current().memory, snapshot, this.#seen, readingOf)

@@ -434,7 +434,7 @@ export class StorageRuntime {
     const [given, membership] = [this.#planFacts(), this.#knowledge.membership()]
     const isCurrent = (resource: Resource): boolean => membership !== undefined && verdictOf(given, membership, resource).kind === 'current'
     const isDone = (resource: string): boolean => this.#plans.isDone(resource)
-    return ownEntries({ snapshot, membership, self: this.#self, kept: given.kept, awaited, isDone, isCurrent })
+    return ownEntries({ snapshot, membership, kept: given.kept, awaited, isDone, isCurrent })
   }
 
   #factsWith(membership: Membership, own: StorageFacts['own'], notes: StorageFacts['notes']): StorageFacts {
