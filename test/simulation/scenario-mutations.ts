@@ -81,7 +81,7 @@ export const scenarioMutations: readonly ScenarioMutation[] = [
   },
   {
     name: 'a node that was not heard since a boot counts as dead instead of booting',
-    edits: [edit('consensus/protocol/contact.ts#isAwaited', 'nowMs - state.process.bootedAtMs < state.timings.bootGraceMs', 'false')],
+    edits: [edit('consensus/protocol/contact.ts#isAwaited', 'isBooting(state, nowMs)', 'false')],
     scenario: 'blackout-with-staggered-boots',
   },
   {

@@ -127,9 +127,12 @@ function hearsOthers(state: State, node: NodeId, nowMs: number): boolean {
 
 const hasStatedLeaving = (state: State, node: NodeId): boolean => contactOf(state, node).statement?.isLeaving === true
 
+/** Other nodes, and LINSTOR on this one, may still be starting. */
+export const isBooting = ({ process, timings }: State, nowMs: number): boolean => nowMs - process.bootedAtMs < timings.bootGraceMs
+
 /** This node booted recently and has not heard that node yet, so that node may be booting too. */
 export const isAwaited = (state: State, node: NodeId, nowMs: number): boolean =>
-  nowMs - state.process.bootedAtMs < state.timings.bootGraceMs && lastLifeMs(contactOf(state, node)) === -Infinity
+  isBooting(state, nowMs) && lastLifeMs(contactOf(state, node)) === -Infinity
 
 /** This node has regained its majority, and has not heard that node since it was cut off itself. Its switch port may be the next to return. */
 function mayStillReturn(state: State, node: NodeId): boolean {

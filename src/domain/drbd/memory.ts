@@ -85,6 +85,8 @@ export interface Reading {
   readonly isCurrent?: boolean | undefined
   /** This node has never been fenced, so no peer has continued without it. */
   readonly isNeverFenced?: boolean | undefined
+  /** The node booted within `bootGraceMs`. */
+  readonly isBooting?: boolean | undefined
   /** Whether the takeover from a peer is complete for its present fence. */
   readonly isTakenOver?: ((peer: string) => boolean) | undefined
   /** Peers that this agent unlocked. They still have freeze mode at their own end. */
@@ -125,6 +127,7 @@ export function remember(memory: ReplicaMemory, reading: Reading): ReplicaMemory
     const end = connectionState === 'Connected' ? whileConnected(known, peer, reading) : whileAway(known, peer, reading)
     const isReported = reading.statementOf(peer)?.isSkipped === true
     const isJustLost = known.lostAtMs === undefined && connectionState !== 'Connected'
+    const hasReconnected = reading.isBooting === true && memory.get(peer)?.lostAtMs !== undefined && connectionState === 'Connected'
     const { connectedAtMs = -Infinity } = end
     const hasKeptWriter = !hasReturned && writers.some((one) => (memory.get(one.peer)?.connectedAtMs ?? Infinity) < connectedAtMs)
     const joinedAtMs = hasKeptWriter ? connectedAtMs : undefined
@@ -132,6 +135,7 @@ export function remember(memory: ReplicaMemory, reading: Reading): ReplicaMemory
     const gap = rememberGap(known, resource, connection, {
       isReported,
       isJustLost,
+      hasReconnected,
       writer,
       joinedAtMs,
       isTakenOver,

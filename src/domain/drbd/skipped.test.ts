@@ -37,9 +37,15 @@ const writerLost = (resource: Resource): Resource => ({
 const writerReturns = (resource: Resource) => [inSync, writerLost(resource), resource]
 
 /** One reading each second. */
-function gapAfter(readings: readonly Resource[], isSkipped = false, memory: ReplicaMemory = remembered(['b2'], { lostAtMs: undefined })) {
+function gapAfter(
+  readings: readonly Resource[],
+  isSkipped = false,
+  memory: ReplicaMemory = remembered(['b2'], { lostAtMs: undefined }),
+  isBooting = true,
+) {
   const statementOf = () => ({ isConnected: true, isUpToDate: true, isSkipped, receivedAtMs: Infinity })
-  for (const [second, resource] of readings.entries()) memory = remember(memory, readingOf(resource, 1_000 * second, { statementOf }))
+  for (const [second, resource] of readings.entries())
+    memory = remember(memory, readingOf(resource, 1_000 * second, { statementOf, isBooting }))
   return (memory.get('b1') ?? memory.get('a1'))?.gap
 }
 
@@ -48,8 +54,27 @@ describe('a write of a returning diskless node that reached one of two connected
     expect([gapAfter([...writerReturns(inSync), complete]), gapAfter([inSync, writerLost(inSync), complete])]).toEqual(['peer', 'peer'])
   })
 
-  test('is not assumed from the marks that an agent finds after a boot', () => {
-    expect(gapAfter([complete, complete], false, rebooted(keptAfter(inSync)).memory.get(inSync.name))).toBeUndefined()
+  describe('before the first reading after a boot', () => {
+    const booted = () => rebooted(keptAfter(inSync)).memory.get(inSync.name)
+    const seconds = (count: number, resource = complete) => Array.from({ length: count }, () => resource)
+
+    test('is reported once its marks have outlasted the handshake', () => {
+      expect([gapAfter(seconds(5), false, booted()), gapAfter(seconds(6), false, booted())]).toEqual([undefined, 'peer'])
+    })
+
+    test.each([
+      ['DRBD clears the marks', [complete, ...seconds(6, inSync)]],
+      ['the writer is lost meanwhile', [complete, ...seconds(6, writerLost(complete))]],
+      ['the peer is lost meanwhile', [complete, away, ...seconds(6)]],
+      ['the bitmaps are still being exchanged', seconds(7, withB1({}, { replicationState: 'WFBitMapS' }))],
+      ['a reading precedes the handshake', [writerLost(away), ...seconds(7)]],
+    ])('is not assumed if %s', (_, readings) => {
+      expect(gapAfter(readings, false, booted())).toBeUndefined()
+    })
+
+    test('is not assumed by a new installation or long after the boot, because the marks may come from an online verify', () => {
+      expect([gapAfter(seconds(7), false, new Map()), gapAfter(seconds(7), false, booted(), false)]).toEqual([undefined, undefined])
+    })
   })
 
   test('marks the other replica until a full resync, even if that is Outdated', () => {

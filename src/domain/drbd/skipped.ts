@@ -48,6 +48,8 @@ interface WriterReturn {
   readonly markedKib: number
   /** The peer has been away ever since. */
   readonly isAlone: boolean
+  /** If a new process missed the handshake with the peer: when that has certainly cleared the older marks. All marks count from then on. */
+  readonly clearedAtMs?: number | undefined
 }
 
 /** For a new process, or a connection that LINSTOR has deleted. The time and the marks count from the next reading of it. */
@@ -58,6 +60,8 @@ export interface GapReading {
   readonly isReported: boolean
   /** The peer was connected at the previous reading, and is not now. */
   readonly isJustLost: boolean
+  /** The peer is remembered as away, and has connected since a recent boot. An older handshake may precede an online verify. */
+  readonly hasReconnected: boolean
   /** The diskless Primary, if one is connected. `returned`: it was not connected at the previous reading. */
   readonly writer: 'returned' | 'connected' | undefined
   /** When the peer connected, if that writer was connected here before. */
@@ -73,6 +77,8 @@ const REPAIR_AFTER_MS = 2_000
 const OLDEST_REPORT_MS = 5_000
 /** Two replicas usually exchange their bitmaps within a moment. */
 const STUCK_AFTER_MS = 10_000
+/** A handshake without a resync clears the marks only after the connection is shown as Established. */
+const CLEARED_AFTER_MS = 5_000
 /** After this time, marks for a connected peer have another cause, such as an online verify. */
 const WRITER_RETURN_MS = 60_000
 
@@ -141,19 +147,23 @@ export function rememberGap(known: GapMemory, resource: Resource, connection: Co
 }
 
 function writerReturnAfter(known: GapMemory, connection: Connection, markedKib: number, reading: GapReading): WriterReturn | undefined {
-  const { writer, isTakenOver, nowMs } = reading
+  const { writer, hasReconnected, isTakenOver, nowMs } = reading
   if (isDisklessPeer(connection)) return undefined
   const isAway = connection.connectionState !== 'Connected'
   // A new process does not know whether the writer has just returned.
-  const isNew = writer === 'returned' || (writer === 'connected' && isAway && known.markedKib === undefined)
-  // Marks at its first reading do not count even for a connected peer: DRBD can leave old ones at either end.
-  const last = isNew ? { atMs: nowMs, markedKib: known.markedKib ?? markedKib, isAlone: true } : known.writerReturn
+  const isFirst = known.markedKib === undefined
+  const isNew = writer === 'returned' || (writer === 'connected' && isAway && isFirst)
+  const firstClearedAtMs = isFirst && hasReconnected ? nowMs + CLEARED_AFTER_MS : undefined
+  const begun = { atMs: nowMs, markedKib: known.markedKib ?? markedKib, isAlone: true, clearedAtMs: firstClearedAtMs }
+  const last = isNew ? begun : known.writerReturn
   const isAlone = last?.isAlone === true && isAway
   // DRBD marks a block seconds after its write, so the time counts from the peer's return.
   const atMs = isAway ? nowMs : Math.min(nowMs, last?.atMs ?? -Infinity)
   if (last === undefined || nowMs - atMs > WRITER_RETURN_MS) return undefined
-  if (isAlone && isTakenOver) return { atMs, markedKib: 0, isAlone }
-  return { atMs, markedKib: writer === undefined && !isAlone ? markedKib : Math.min(last.markedKib, markedKib), isAlone }
+  const clearedAtMs = isAway || writer === undefined ? undefined : last.clearedAtMs
+  const isCleared = nowMs >= (clearedAtMs ?? Infinity) && isConnectedUpToDate(connection)
+  if (isCleared || (isAlone && isTakenOver)) return { atMs, markedKib: 0, isAlone }
+  return { atMs, markedKib: writer === undefined && !isAlone ? markedKib : Math.min(last.markedKib, markedKib), isAlone, clearedAtMs }
 }
 
 /** The peer has just returned without a resync, while this replica kept the writer. Blocks that are marked for it are then missing there. */

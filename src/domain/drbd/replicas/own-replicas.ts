@@ -1,4 +1,5 @@
 /** This node's report about its replicas, and the evidence that they give to the protocol. Pure. */
+import { isBooting } from '../../../consensus/protocol/contact.ts'
 import { formatOf } from '../../../consensus/protocol/formats.ts'
 import type { NodeId } from '../../../consensus/protocol/ids.ts'
 import { fencedNodes, type Membership, memberOf } from '../../../consensus/protocol/membership.ts'
@@ -44,9 +45,9 @@ export const isRemovedFrom = (self: NodeId, ends: readonly StorageEntry[]): bool
 export const awaitedResources = (
   remembered: readonly string[],
   seen: ReadonlySet<string>,
-  { process, timings }: State,
+  state: State,
   nowMs: number,
-): readonly string[] => (nowMs - process.bootedAtMs < timings.bootGraceMs ? remembered.filter((name) => !seen.has(name)) : [])
+): readonly string[] => (isBooting(state, nowMs) ? remembered.filter((name) => !seen.has(name)) : [])
 
 /** Undefined while the state is unknown, because an empty report means that there are no replicas. */
 export function ownEntries(own: OwnReplicas): readonly StorageEntry[] | undefined {

@@ -1,4 +1,5 @@
 /** All that this node knows of replicas: what DRBD shows here, what is remembered, and what the others report. Adapter shell. */
+import { isBooting } from '../../../consensus/protocol/contact.ts'
 import type { NodeId } from '../../../consensus/protocol/ids.ts'
 import type { Membership } from '../../../consensus/protocol/membership.ts'
 import type { NotesOfNode, StorageNotes } from '../../../consensus/wire/statements.ts'
@@ -151,6 +152,7 @@ export class Knowledge {
       ...statementsOf(name),
       isCurrent: now && isStillCurrent(verdicts.get(name), now, state().self.node),
       isTakenOver: now && ((peer) => isSettled(verdicts.get(name), now, peer)),
+      isBooting: isBooting(state(), nowMs()),
       isNeverFenced: state().epoch.own?.lastFence === 0,
     })
     const after = afterReading(memory.current().memory, snapshot, this.#seen, readingOf)

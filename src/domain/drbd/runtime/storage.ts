@@ -1,4 +1,5 @@
 /** This node's DRBD resources under the protocol: evidence, reports to the others, and the survivor's or loser's next command. Adapter shell. */
+import { isBooting } from '../../../consensus/protocol/contact.ts'
 import type { NodeId } from '../../../consensus/protocol/ids.ts'
 import type { Membership } from '../../../consensus/protocol/membership.ts'
 import { nodeProof } from '../../../consensus/protocol/proof.ts'
@@ -240,8 +241,7 @@ export class StorageRuntime {
   }
 
   #isBootOver(): boolean {
-    const { process, timings } = this.#options.state()
-    return this.#options.nowMs() - process.bootedAtMs >= timings.bootGraceMs
+    return !isBooting(this.#options.state(), this.#options.nowMs())
   }
 
   /** @param only the resources that changed, if no others were read. */
