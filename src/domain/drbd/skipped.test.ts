@@ -214,6 +214,7 @@ describe('a replica that is away while a diskless node returns and writes', () =
   test('is noticed if its connection was deleted at the return of the writer, and was restored later', () => {
     const deleted = { ...inSync, connections: inSync.connections.filter(({ peer }) => peer !== 'b1') }
     expect([gapAfter(writerReturns(deleted)), gapAfter([...writerReturns(deleted), inSync, complete])]).toEqual([undefined, 'peer'])
+    expect(gapAfter([...writerReturns(deleted), marked(0), marked(4)])).toBe('expected')
   })
 
   test('is left to DRBD if the writer never lost this node', () => {
