@@ -48,7 +48,7 @@ interface WriterReturn {
   readonly markedKib: number
   /** The peer has been away ever since. */
   readonly isAlone: boolean
-  /** If a new process missed the handshake with the peer: when that has certainly cleared the older marks. All marks count from then on. */
+  /** If a new process missed the handshake with the peer: when that is assumed to have cleared the older marks. All marks count from then on. */
   readonly clearedAtMs?: number | undefined
 }
 

@@ -1,5 +1,6 @@
 /** What the DRBD runtime needs from its host besides drbdsetup: the firewall, the module's version, and the network namespaces. Adapter shell. */
 import { readFile } from 'node:fs/promises'
+import { isBooting } from '../../../consensus/protocol/contact.ts'
 import { fencedNodes } from '../../../consensus/protocol/membership.ts'
 import { isReliable } from '../../../consensus/protocol/running.ts'
 import type { KnownDrbd } from '../drbdsetup.ts'
@@ -73,7 +74,7 @@ export class DrbdHost {
     if (paths.length === 0 || !membership || !isReliable(state)) return
     const blocked = pathsOf(snapshot, (resource) => blockedConnections(facts, membership, resource))
     // After a boot, resources come up one by one.
-    if (fencedNodes(membership).length === 0 || nowMs - state.process.bootedAtMs >= state.timings.bootGraceMs) this.#notUp = []
+    if (fencedNodes(membership).length === 0 || !isBooting(state, nowMs)) this.#notUp = []
     if (this.#notUp.length > 0) this.#notUp = without(this.#notUp, pathsOf(snapshot, allConnections))
     this.#firewall?.block(this.#options.isDryRun ? [] : [...blocked, ...this.#notUp], nowMs)
   }
