@@ -110,6 +110,12 @@ export const regressionMutations: readonly DirectedMutation[] = [
     ...replayed('hostile 30000418'),
   },
   {
+    name: 'a running failover keeps a node that was un-fenced before the others',
+    edits: [edit('app/agent/fences/failovers.ts#Failovers', "one.standing !== 'fenced'", 'false')],
+    caughtBy: 'P1 single writer',
+    ...replayed('array 48002707'),
+  },
+  {
     name: 'a failover waits out its back-off although the API server is back',
     edits: [edit('app/agent/fences/failovers.ts#Failovers.onApiReturned', 'failover.endBackoff()', 'void failover')],
     caughtBy: 'P7 no stall',

@@ -62,6 +62,12 @@ const clear = (pod: ReturnType<typeof podView>): Step => ({
 })
 
 describe('the executor', () => {
+  test('deletes no more pods on a node that is un-fenced during a round', async () => {
+    const stages = ['before', 'after'].map((name) => ({ name, isBarrier: false, steps: [clear(podOn(name))] }))
+    await executor({ isUnfenced: (node) => node === 'b1' && done.length > 0 }).run(stages)
+    expect(bed.store.list('pods', 'default').map(({ metadata }) => metadata.name)).toEqual(['after'])
+  })
+
   test('stops calling an unresponsive KubeVirt after three failures, and does not slow other steps', async () => {
     const start = (name: string): Step => ({
       kind: 'vm',

@@ -102,6 +102,14 @@ export const ruleMutations = [
     'hasInTreeVolumes === true': 'uid === ""',
     "kind === 'ready' || kind === 'stuck')": 'true)',
   }),
+  ...caughtBy('src/domain/failover/plan/plan.overtaken', 'domain/failover/plan/plan.ts', {
+    'isUnfenced?.(name) === true': 'false',
+    'hasLeft && ': 'false && ',
+    ' && restart.clearedForMs <= config.vmDeadlineMs': '',
+  }),
+  ...caughtBy('test/integration/failover/execute.', 'domain/failover/executor/execute.ts', {
+    'options.isUnfenced?.(step.pod.nodeName) === true': 'false',
+  }),
   ...caughtBy(HELD, 'domain/failover/plan/held-mounts.ts', {
     ' || node?.isUnready === true': '',
     'isReporting(node) || ': '',

@@ -5,6 +5,7 @@ import { createFailoverBed, eventually, type FailoverBed } from '../../../../tes
 import { fencing, first, unfencing } from '../../../../test/support/protocol-states.ts'
 import type { Membership } from '../../../consensus/protocol/membership.ts'
 import type { State } from '../../../consensus/protocol/state.ts'
+import { createVm } from '../../../testbed/stand-ins/cluster/fixtures.ts'
 import type { Coordinator } from './coordinator.ts'
 
 let bed: FailoverBed
@@ -22,6 +23,11 @@ const taints = (node: string): readonly string[] =>
 const isFenced = (node: string): boolean => taints(node).includes('roomfence.io/fenced')
 const phase = (): string | undefined =>
   (bed.store.get('fences', undefined, 'fence-1') as { status?: { phase?: string } } | undefined)?.status?.phase
+const podsOn = (node: string): readonly string[] =>
+  bed.store
+    .list('pods')
+    .filter(({ spec }) => (spec as { nodeName?: string }).nodeName === node)
+    .map(({ metadata }) => metadata.name)
 
 function startCoordinator(membership = fencing(first, 'b1', 'b2'), isReviewed = true): State {
   const made = createCoordinator(bed, membership)
@@ -81,6 +87,25 @@ const isLookedAt = async (): Promise<void> => {
   annotate('b2', { 'roomfence.io/unfence': 'fence-9,ada' })
   await eventually('it is answered', () => answerOn('b2') !== undefined)
 }
+
+test('a running failover leaves an un-fenced node alone before the API server shows the un-fence', async () => {
+  bed = await createFailoverBed()
+  // Without a proof, this VM keeps the failover running.
+  createVm(bed.store, { name: 'one', runStrategy: 'Always', replicaNodes: ['a1', 'b2'], preferredRoom: 'room-b' })
+  await eventually('the VM has a pod on b2', () => podsOn('b2').some((name) => name.startsWith('virt-launcher-one')))
+  bed.cluster.stopController('taint-eviction')
+  bed.powerOff('room-b')
+  const state = startCoordinator()
+  await eventually('both nodes are tainted', () => isFenced('b1') && isFenced('b2'))
+  state.durable = { ...state.durable, membership: unfencing(fencing(first, 'b1', 'b2'), 'b1') }
+  for (const nodeName of ['b1', 'b2'])
+    bed.store.create('pods', {
+      metadata: { namespace: 'vms', name: `web-${nodeName}` },
+      spec: { nodeName, containers: [{ name: 'web', image: 'web' }] },
+    })
+  await eventually('the pod on the fenced node is deleted', () => !podsOn('b2').includes('web-b2'))
+  expect(podsOn('b1')).toContain('web-b1')
+})
 
 test('fenced Nodes are not polled', async () => {
   bed = await createFailoverBed()

@@ -167,6 +167,7 @@ export class Failovers {
       finished: before?.phase === 'Finished' ? before : undefined,
       client,
       cluster: this.#env.cluster,
+      isUnfenced: (node) => state().durable.membership?.members.some((one) => one.node === node && one.standing !== 'fenced') === true,
       proofs: restrictProofs(
         createProofs({ state, nowMs, storageFacts, isBlocked: (node, driver) => ask('isBlocked', driver)?.(node, driver) }),
       ),

@@ -1,9 +1,10 @@
 /** Executes the steps of a plan in rounds, with a concurrency that adapts to the API server. */
 import { isKubeError, isTransient, KubeError } from '../../../lib/kubernetes/errors.ts'
+import type { PlanInput } from '../plan/plan-input.ts'
 import { isDelete, type Stage, type Step } from '../plan/steps.ts'
 import { executeStep, type StepCalls, type StepOutcome } from './execute-step.ts'
 
-export interface ExecutorOptions extends StepCalls {
+export interface ExecutorOptions extends StepCalls, Pick<PlanInput, 'isUnfenced'> {
   readonly isDryRun: boolean
   readonly onDone: (step: Step, outcome: StepOutcome) => void
   readonly onFailed: (step: Step, error: KubeError) => void
@@ -132,6 +133,8 @@ export class Executor {
     const options = this.#options
     const { clock } = options
     if (step.needs !== undefined && round.failedKeys.has(step.needs)) return void round.failedKeys.add(step.key)
+    // A slow round can outlast the node's quarantine.
+    if (isDelete(step) && options.isUnfenced?.(step.pod.nodeName) === true) return
     // KubeVirt does not answer. The next round asks again, and the rest of this one is not kept waiting.
     if (step.kind === 'vm' && round.kubevirtInARow >= FAILURES_UNTIL_AWAY) return
     const startedMs = clock.nowMs()

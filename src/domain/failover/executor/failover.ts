@@ -34,7 +34,7 @@ import {
 } from './stored-fence.ts'
 
 export interface FailoverInput
-  extends Pick<PlanInput, 'committed' | 'proofs' | 'dataGate' | 'frozenVolumes' | 'attachObstacle' | 'config'> {
+  extends Pick<PlanInput, 'committed' | 'isUnfenced' | 'proofs' | 'dataGate' | 'frozenVolumes' | 'attachObstacle' | 'config'> {
   readonly client: KubeClient
   readonly cluster: ClusterCache
   readonly clock: Clock

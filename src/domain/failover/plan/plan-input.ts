@@ -6,6 +6,8 @@ import type { Snapshot } from './snapshot.ts'
 
 export interface PlanInput {
   readonly committed: CommittedFence
+  /** Whether the membership has un-fenced a node by now. The API server shows that only later. */
+  readonly isUnfenced?: (node: string) => boolean
   readonly snapshot: Snapshot
   readonly proofs: Proofs
   readonly dataGate: DataGate

@@ -144,12 +144,13 @@ function withoutUnfenced(input: PlanInput): PlanInput {
 
 // Decisions across pods: the pods of a VM are deleted together, and un-fenced nodes are left alone. Pure.
 
-/** Nodes with a later un-fence that this agent may not have learned yet. Their pods still count, because a VM waits for all of its pods. */
-const overtakenNodes = ({ committed, snapshot }: PlanInput): ReadonlyMap<string, string> =>
+/** Nodes with a later un-fence that the Fence does not show yet. Their pods still count, because a VM waits for all of its pods. */
+const overtakenNodes = ({ committed, snapshot, isUnfenced }: PlanInput): ReadonlyMap<string, string> =>
   new Map(
     committed.nodes.flatMap((name) => {
       const annotations = snapshot.nodes.get(name)?.annotations ?? {}
-      return isUnfencedSince(annotations, committed) ? [[name, unfencedSinceReason(name, annotations)]] : []
+      if (isUnfencedSince(annotations, committed)) return [[name, unfencedSinceReason(name, annotations)]]
+      return isUnfenced?.(name) === true ? [[name, 'it is no longer fenced, and is left alone']] : []
     }),
   )
 
@@ -257,6 +258,10 @@ function followVms(input: PlanInput, workloads: readonly VmRecord[], ageMs: AgeM
     if (record.state === 'running' && mayRunTwice(input, workload)) return runsTwice(workload, record.newNode)
     // If someone else deleted the pod, do not speed up the restart.
     if (!action || (workload.proof === '' && action.kind === 'touch-vmi')) return record
+    // If its node has left this fence, the un-fence starts it.
+    const hasLeft = !committed.nodes.some((node) => node === workload.node)
+    const isAwaited = action.kind === 'start' && vmi?.phase === 'Failed' && restart.clearedForMs <= config.vmDeadlineMs
+    if (workload.proof === '' && hasLeft && isAwaited) return record
     const unproved = `something else deleted its pod before there was a proof, so nothing more is done for it: ${message}`
     if (workload.proof === '') return { ...record, state: 'failed', reason: unproved }
     steps.push({ kind: 'vm', key: `${action.kind} ${workload.uid}`, workload, action, why: message })
