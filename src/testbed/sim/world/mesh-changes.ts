@@ -163,7 +163,8 @@ export function copyAnew(mesh: Mesh, node: number, untilMs: number): void {
 /** Adds the side, or the connections that it lacks. */
 function addSide(mesh: Mesh, side: MeshSide): void {
   for (const other of mesh.sides.filter((one) => arePeers(one, side) && !endTo(side, one.node))) {
-    other.ends = [...other.ends, newEnd(mesh, other.node, side.node, 'Connecting')]
+    // An evicted node has kept its end.
+    if (!endTo(other, side.node)) other.ends = [...other.ends, newEnd(mesh, other.node, side.node, 'Connecting')]
     side.ends.push(newEnd(mesh, side.node, other.node, 'Connecting'))
   }
   mesh.sides = [...mesh.sides.filter((one) => one !== side), side]
