@@ -16,6 +16,7 @@ export const exceptions = {
   resetAfterGrace: ['P3', 'a node with open volumes reset after its grace period', 'A node with shared storage other than DRBD'],
   resetWithoutGrace: ['P3', 'a node with open volumes had no grace period yet', 'A node that is cut off just after it mounted'],
   hiddenGap: ['P4', 'DRBD hid a gap', 'A replica that DRBD skipped'],
+  missedWrite: ['P4', 'a VM read a replica that missed its write, before the repair', 'A diskless VM that lost all its replicas'],
   lateReplica: ['P4', 'a newer replica was not there yet', 'Without freeze mode, writes can be lost'],
   cutOffStart: ['P4', 'the node was cut off from a good replica', 'Without freeze mode, writes can be lost'],
   forgottenExit: ['P4', 'the survivor restarted while the writer had no agent', 'Without freeze mode, writes can be lost'],
@@ -37,6 +38,8 @@ export const exceptions = {
   absentAgent: ['P7', 'the agent of a peer had exited', 'A node without an agent'],
   noProof: ['P7', 'the survivors knew of no watchdog', 'A watchdog counts only if the survivors heard of it'],
   unconfirmedReplica: ['P7', 'the replica was not confirmed', 'A VM waits if nothing shows'],
+  unconfirmedSource: ['P7', 'no replica that a diskless VM could read was confirmed', 'A VM waits if nothing shows'],
+  removedNode: ['P7', 'LINSTOR removed a node that had no proof or had not confirmed the replica', '`linstor node lost` proves nothing'],
   storagePath: ['P7', 'only the storage path was cut', 'If only the storage network is cut'],
 } as const satisfies Record<string, readonly [property: string, when: string, limit: string]>
 

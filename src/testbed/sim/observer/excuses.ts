@@ -121,7 +121,7 @@ function isWatchdogKnown({ world, group, latest }: Waiter, peer: SimNode): boole
   return group.nodes.every(hasHeard) && isMajority(weightsOf(votes), (voter) => group.voters.has(voter))
 }
 
-function lacksProof(waiter: Waiter, peer: SimNode): boolean {
+export function lacksProof(waiter: Waiter, peer: SimNode): boolean {
   const { world, state } = waiter
   if (!isFencedInTruth(world, peer.index) || isWatchdogKnown(waiter, peer)) return false
   const proof = nodeProof(state, peer.name, state.process.lastTickMs)

@@ -11,7 +11,7 @@ import { hasNewestOn, missedOn, replicaNodesOf } from '../world/volumes.ts'
 import type { Copy, SimNode, World } from '../world/world.ts'
 import { isCleanLoss } from './confirmed.ts'
 import { allow, type Exception } from './exceptions.ts'
-import { excuseFor, isHeldByBrake, lacksConfirmation, type Waiter, waitsForSwitches } from './excuses.ts'
+import { excuseFor, isHeldByBrake, lacksConfirmation, lacksProof, type Waiter, waitsForSwitches } from './excuses.ts'
 import { groupAround } from './group.ts'
 import { mayReach, TURN_MS } from './history.ts'
 import { isBlocked } from './outage.ts'
@@ -114,18 +114,26 @@ function excuseOf(waiter: Waiter, volume: Mesh, host?: SimNode): Verdict {
   // A diskless writer also waits for the agent of each replica that it reads from.
   const unreported = replicas.includes(node.index) ? [] : replicas.filter((other) => world.nodes[other]?.state === undefined)
   // A diskless peer is waited for only when it is fenced.
-  const missed = [...missedOn(volume, node.index), ...unreported, ...(volume.lostNodes ?? [])].filter(
+  const missed = [...missedOn(volume, node.index), ...unreported].filter(
     (other) => replicas.includes(other) || isFencedInTruth(world, other),
   )
   const peers = world.nodes.filter((peer) => peer !== node && (peer === host || missed.includes(peer.index)))
   const isClean = isCleanLoss(world, volume)
-  const lacks = (index: number): boolean => lacksConfirmation(world, volume, index)
-  const sources = [...survivorsOf(waiter)].filter((index) => hasNewestOn(volume, new Set([index])))
-  const isUnconfirmed = !isClean && (lacks(node.index) || (sources.length > 0 && sources.every(lacks)))
-  const exception = excuseFor(waiter, peers, isClean) ?? (isUnconfirmed ? 'unconfirmedReplica' : undefined)
+  const exception = excuseFor(waiter, peers, isClean) ?? (isClean ? undefined : missingEvidence(waiter, volume))
   // The storage path is down then too, but that limit is about a cut of the storage network alone.
   if ((exception && exception !== 'storagePath') || !waitsForSwitches(waiter, peers)) return exception
   return { why: 'while every group of nodes is outnumbered', isOutnumbered: true }
+}
+
+/** Why the agents cannot know that a removed node has stopped, or that a replica is the newest. */
+function missingEvidence(waiter: Waiter, volume: Mesh): Exception | undefined {
+  const { world, node } = waiter
+  const removed = world.nodes.filter(({ index }) => volume.lostNodes?.includes(index) === true)
+  if (removed.some((peer) => lacksProof(waiter, peer))) return 'removedNode'
+  const lacks = (index: number): boolean => lacksConfirmation(world, volume, index)
+  if (lacks(node.index)) return removed.length > 0 ? 'removedNode' : 'unconfirmedReplica'
+  const sources = [...survivorsOf(waiter)].filter((index) => hasNewestOn(volume, new Set([index])))
+  return sources.length > 0 && sources.every(lacks) ? 'unconfirmedSource' : undefined
 }
 
 function mustWrite(world: World, volume: Mesh, copy: Copy, host: SimNode): Verdict {

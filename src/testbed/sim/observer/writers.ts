@@ -95,7 +95,7 @@ export function checkStaleRead(world: World, volume: Mesh, replica: MeshSide): v
   const isSeen = volume.sides.every((side) => side === replica || wellSinceMs(side) <= missedAtMs)
   const isOverdue = isGapHidden || timeline.nowMs - Math.max(missedAtMs, wellSinceMs(replica)) > MAX_STALE_READS_MS
   // Format 2 cannot report a skipped replica.
-  if (!isSeen || !isOverdue || formatOf(observer.latest ?? genesis) <= 2) return allow(world, 'hiddenGap')
+  if (!isSeen || !isOverdue || formatOf(observer.latest ?? genesis) <= 2) return allow(world, 'missedWrite')
   const text = `${volume.name} is read from ${nodes[replica.node]?.name}, which missed writes that were acknowledged`
   violateFor(world, volume.vm, 'P4 no stale start', text)
 }
