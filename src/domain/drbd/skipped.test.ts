@@ -6,7 +6,7 @@ import { alarmsOf } from './alarms.ts'
 import { type ReplicaMemory, remember } from './memory.ts'
 import type { Connection, PeerVolume, Resource } from './model.ts'
 import { parseKeptReplicas, replicasAsJson } from './replicas/stored-replicas.ts'
-import { hasSkipped, planRepair, type RepairFacts } from './skipped.ts'
+import { hasSkipped, mayNeedReconnect, planRepair, type RepairFacts } from './skipped.ts'
 import { planSurvivor } from './survivor.ts'
 
 /** b2 is the diskless writer. a1 has marked a block for b1. */
@@ -272,6 +272,59 @@ test('a bitmap exchange that was interrupted gets twice the time', () => {
   ] as const
   const memory = readings.reduce<ReplicaMemory>((known, [one, atMs]) => remember(known, readingOf(one, atMs)), new Map())
   expect([30_999, 31_000].map((nowMs) => planRepair(waiting, { ...repairFacts, memory, nowMs })?.kind)).toEqual([undefined, 'run'])
+})
+
+describe('an Inconsistent replica that is connected to an UpToDate one', () => {
+  const incomplete = (resource: Resource): Resource => ({
+    ...resource,
+    volumes: resource.volumes.map((one) => ({ ...one, diskState: 'Inconsistent' })),
+  })
+  const idle = incomplete(complete)
+  const resyncing = incomplete(withB1({}, { replicationState: 'SyncTarget' }))
+  const plan = (nowMs: number, ...readings: readonly (readonly [Resource, number])[]) => {
+    const memory = readings.reduce<ReplicaMemory>((known, [one, atMs]) => remember(known, readingOf(one, atMs)), new Map())
+    return planRepair(readings.at(-1)?.[0] ?? idle, { ...repairFacts, memory, nowMs })
+  }
+
+  test('disconnects if no resync has begun after ten seconds', () => {
+    expect(plan(9_999, [idle, 0])).toBeUndefined()
+    expect(plan(10_000, [idle, 0])).toMatchObject({ command: { kind: 'disconnect-force', peer: 'b1' } })
+  })
+
+  test.each([
+    ['during a resync', resyncing],
+    ['during a paused resync', incomplete(withB1({}, { replicationState: 'PausedSyncT' }))],
+    ['while it cannot reach the writer', writerLost(idle)],
+    ['if the peer is incomplete too', incomplete(withB1({}, { peerDiskState: 'Inconsistent' }))],
+  ])('stays connected %s', (_when, resource) => {
+    expect(plan(60_000, [resource, 0])).toBeUndefined()
+  })
+
+  test('waits twice as long after a reconnect, until it is complete', () => {
+    const failed = [
+      [idle, 0],
+      [incomplete(away), 10_000],
+      [incomplete(away), 10_500],
+    ] as const
+    expect([30_999, 31_000].map((nowMs) => plan(nowMs, ...failed, [idle, 11_000])?.kind)).toEqual([undefined, 'run'])
+    const after = (resource: Resource) => plan(22_000, ...failed, [resource, 11_000], [idle, 12_000])?.kind
+    expect([after(resyncing), after(inSync)]).toEqual([undefined, 'run'])
+  })
+
+  test('disconnects although a third replica is away, if it reaches the writer', () => {
+    const third = away.connections.filter(({ peer }) => peer === 'b1').map((one) => ({ ...one, peer: 'a2' }))
+    expect(plan(10_000, [{ ...idle, connections: [...idle.connections, ...third] }, 0])).toMatchObject({ command: { peer: 'b1' } })
+  })
+
+  test('stays connected while a third replica is its source', () => {
+    const source = resyncing.connections.filter(({ peer }) => peer === 'b1').map((one) => ({ ...one, peer: 'a2' }))
+    expect(plan(60_000, [{ ...idle, connections: [...idle.connections, ...source] }, 0])).toBeUndefined()
+  })
+
+  test('still reconnects if the resync begins just before the disconnect', () => {
+    const beginsAt = (atMs: number) => remember(remember(new Map(), readingOf(idle, 0)), readingOf(resyncing, atMs)).get('b1') ?? {}
+    expect([mayNeedReconnect(beginsAt(1_000)), mayNeedReconnect(beginsAt(10_100))]).toEqual([false, true])
+  })
 })
 
 describe('a replica that returns to a diskless writer after a short cut', () => {

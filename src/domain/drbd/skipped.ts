@@ -7,7 +7,15 @@
  * lost a single replica resumes at its return, a moment before it sends writes there.
  */
 import type { NextStep } from './commands.ts'
-import { type Connection, type DiskState, isConnectedUpToDate, isDisklessPeer, isSkippedPeer, type Resource } from './model.ts'
+import {
+  type Connection,
+  type DiskState,
+  isConnectedUpToDate,
+  isDisklessPeer,
+  isSkippedPeer,
+  type PeerVolume,
+  type Resource,
+} from './model.ts'
 
 /**
  * Which end of a connection lacks writes that the other has.
@@ -31,9 +39,9 @@ export interface GapMemory {
   readonly markedKib?: number
   /** Only its presence is persisted. */
   readonly writerReturn?: WriterReturn | undefined
-  /** Since when this end has waited for the bitmap of a Secondary. Not persisted. */
+  /** Since when this end has waited for a Secondary to begin a resync. Not persisted. */
   readonly stuckSinceMs?: number | undefined
-  /** How long it had waited when the connection last ended. Not persisted. */
+  /** How long its last wait lasted, until the replica is complete. Not persisted. */
   readonly stuckForMs?: number | undefined
 }
 
@@ -95,8 +103,9 @@ export const skippedBy = (memory: ReadonlyMap<string, GapMemory> | undefined): r
 export const hasSkipped = (resource: Resource, known: GapMemory | undefined): boolean =>
   known?.gap === 'peer' || (known?.gap === 'expected' && (hasDisk(resource, 'Consistent') || hasDisk(resource, 'Outdated')))
 
-/** `planRepair` may disconnect such a peer at any moment. */
-export const mayNeedReconnect = (known: GapMemory): boolean => lacksWrites(known) || known.stuckSinceMs !== undefined
+/** `planRepair` may disconnect such a peer at any moment, or is doing so. */
+export const mayNeedReconnect = (known: GapMemory): boolean =>
+  lacksWrites(known) || known.stuckSinceMs !== undefined || (known.stuckForMs ?? 0) >= STUCK_AFTER_MS
 
 const isFault = (gap: GapMemory['gap']): boolean => gap !== undefined && gap !== 'expected'
 
@@ -135,15 +144,27 @@ export function rememberGap(known: GapMemory, resource: Resource, connection: Co
   if (gap === 'here' && hasDisk(resource, 'UpToDate')) gap = 'hidden'
   const isChanged = isResyncing || (isFault(gap) && !isFault(known.gap))
   const gapChangedAtMs = isChanged ? nowMs : known.gapChangedAtMs
-  const isStuck = connection.peerRole === 'Secondary' && connection.volumes.some((one) => one.replicationState === 'WFBitMapT')
+  const isStuck = connection.peerRole === 'Secondary' && awaitsResync(resource, connection)
   const stuckSinceMs = isStuck ? (known.stuckSinceMs ?? nowMs) : undefined
-  const isInterrupted = known.stuckSinceMs !== undefined && connection.connectionState !== 'Connected'
-  const stuckForMs = isInterrupted
-    ? nowMs - known.stuckSinceMs
-    : isResyncing || isConnectedUpToDate(connection)
-      ? undefined
-      : known.stuckForMs
+  const isComplete = !isIncomplete && (isResyncing || isConnectedUpToDate(connection))
+  const hasWaitEnded = known.stuckSinceMs !== undefined && !isStuck
+  const stuckForMs = hasWaitEnded ? nowMs - known.stuckSinceMs : isComplete ? undefined : known.stuckForMs
   return { gap, hasDiverged, gapChangedAtMs, ownResyncs, peerResyncs, markedKib, writerReturn, stuckSinceMs, stuckForMs }
+}
+
+const isIn = ({ volumes }: Connection, state: PeerVolume['replicationState']): boolean =>
+  volumes.some(({ replicationState }) => replicationState === state)
+
+/**
+ * This end waits for a bitmap, or is incomplete although no resync runs: DRBD can take an interrupted resync for a finished one.
+ * A replica that cannot reach the writer stays incomplete after any resync, so a reconnect would not help it.
+ */
+function awaitsResync(resource: Resource, connection: Connection): boolean {
+  if (isIn(connection, 'WFBitMapT')) return true
+  if (!hasDisk(resource, 'Inconsistent') || !isConnectedUpToDate(connection)) return false
+  const connected = resource.connections.filter(({ connectionState }) => connectionState === 'Connected')
+  const reachesWriter = connected.length === resource.connections.length || connected.some(({ peerRole }) => peerRole === 'Primary')
+  return reachesWriter && connected.every(({ volumes }) => volumes.every(({ replicationState }) => replicationState === 'Established'))
 }
 
 function writerReturnAfter(known: GapMemory, connection: Connection, markedKib: number, reading: GapReading): WriterReturn | undefined {
@@ -174,7 +195,7 @@ function hasMissedThaw(
   { joinedAtMs = -Infinity, nowMs }: GapReading,
 ): boolean {
   const isUnsynced = nowMs - joinedAtMs <= WRITER_RETURN_MS && (known.gapChangedAtMs ?? -Infinity) < joinedAtMs
-  const isRefused = nowMs - joinedAtMs >= STUCK_AFTER_MS && connection.volumes.some((one) => one.replicationState === 'WFBitMapS')
+  const isRefused = nowMs - joinedAtMs >= STUCK_AFTER_MS && isIn(connection, 'WFBitMapS')
   return isUnsynced && hasDisk(resource, 'UpToDate') && (isConnectedUpToDate(connection) || isRefused)
 }
 
@@ -217,7 +238,7 @@ export interface RepairFacts {
 
 /** Resyncs this replica from a peer that has the missing writes. Undefined if it lacks none, or cannot be resynced now. */
 export function planRepair(resource: Resource, { memory, isCurrent, isRefused, nowMs }: RepairFacts): NextStep | undefined {
-  // After a replica has lost its writer, the two ends can disagree on whether they need a resync.
+  // A new handshake makes both ends agree on the resync.
   const stuck = resource.connections.find(({ peer }) => hasWaitedEnough(memory?.get(peer) ?? {}, nowMs))
   if (stuck !== undefined && resource.role === 'Secondary') return reconnect(resource, stuck, `${stuck.peer} does not begin the resync`)
   const due = skippedBy(memory).filter((peer) => nowMs - (memory?.get(peer)?.gapChangedAtMs ?? -Infinity) >= REPAIR_AFTER_MS)
