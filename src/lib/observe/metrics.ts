@@ -128,7 +128,7 @@ export function createMetrics() {
     ),
     volumesWithoutReplica: gauge(
       'storage_volumes_without_replica',
-      'DRBD volumes written on this node that have no UpToDate replica in this other room. Absent for a fenced room.',
+      'DRBD volumes written on this node that have no UpToDate replica in this room. Absent for a fenced room.',
       ['room'],
     ),
     storageFrozen: gauge('storage_resources_frozen', 'DRBD resources that are Primary on this node and whose I/O is frozen.'),

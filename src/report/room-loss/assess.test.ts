@@ -152,6 +152,17 @@ test('a room may not be lost while a volume that is written there has no current
   expect(answers({ facts: { storage: storage('a2', 'b1') } })).toEqual({ a: [], b: [] })
 })
 
+test('a room may not be lost while a diskless writer in the other room has its only current replica there', () => {
+  const volume = { resource: 'vm-1', role: 'Primary', isFrozen: false, hasFreezeMode: true, reasons: [], warnings: [], unconfirmedBy: [] }
+  const own = (readsFromPeers: boolean, ...currentPeers: readonly string[]) =>
+    verdicts({ facts: { storage: { volumes: [{ ...volume, waitsFor: '', readsFromPeers, currentPeers }] } } })
+  expect([own(true, 'b1'), own(true, 'a2', 'b1'), own(false, 'b1')]).toEqual([
+    ['yes', 'no'],
+    ['yes', 'yes'],
+    ['yes', 'yes'],
+  ])
+})
+
 test('a room may not be lost if its pods would find no node', () => {
   expect(answers({ facts: { count: counted({ problems: { b: [problem('NoCapacity', ['shop/db'], 3, 'b')] } }) } })).toEqual({
     a: [],
@@ -192,8 +203,18 @@ test('an obstacle in the count makes the verdict no, and a warning does not', ()
 })
 
 test("a volume without a replica in the other room is an obstacle on every node, by its writer's report", () => {
-  const reportedWith = (isPeerUpToDate: boolean) => (node: string) =>
-    node === 'b1' ? [{ resource: 'vm-1', peer: 'a2', isPrimary: true, isConnected: true, isPeerUpToDate } as never] : []
-  expect(verdicts({ facts: { reported: reportedWith(false) } })).toEqual(['yes', 'no'])
-  expect(verdicts({ facts: { reported: reportedWith(true) } })).toEqual(['yes', 'yes'])
+  const reportedWith = (isOwnUpToDate: boolean, isPeerUpToDate: boolean) => (node: string) =>
+    node === 'b1' ? [{ resource: 'vm-1', peer: 'a2', isPrimary: true, isConnected: true, isOwnUpToDate, isPeerUpToDate } as never] : []
+  expect(verdicts({ facts: { reported: reportedWith(true, false) } })).toEqual(['yes', 'no'])
+  expect(verdicts({ facts: { reported: reportedWith(false, true) } })).toEqual(['no', 'yes'])
+  expect(verdicts({ facts: { reported: reportedWith(true, true) } })).toEqual(['yes', 'yes'])
+})
+
+test("a replica that lags is an obstacle without the writer's report", () => {
+  const end = { resource: 'vm-1', isPrimary: false, isConnected: true, isOwnUpToDate: true, isPeerUpToDate: false }
+  const withPeer = (peer: string, isPeerClient: boolean) =>
+    verdicts({ facts: { reported: (node) => (node === 'b1' ? [{ ...end, peer, verdict: { isPeerClient } } as never] : []) } })
+  expect(withPeer('a2', false)).toEqual(['yes', 'no'])
+  // An unused volume that has no replica in the other room needs no operator.
+  expect([...withPeer('a2', true), ...withPeer('b2', false)]).toEqual(['yes', 'yes', 'yes', 'yes'])
 })

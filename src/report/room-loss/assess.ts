@@ -192,39 +192,37 @@ function unconfirmed({ state, room, lost, storage: { volumes } }: Loss): Found {
 }
 
 /** Volumes that this node writes and that have no current replica on these members. */
-function withoutReplicaOn(members: readonly Member[], volumes: LossFacts['storage']['volumes']): readonly string[] {
+function withoutReplicaOn(members: readonly Member[], self: NodeId, volumes: LossFacts['storage']['volumes']): readonly string[] {
   const nodes = new Set(namesOf(members))
   return volumes
-    .filter(
-      ({ role, hasSkippedPeer = false, currentPeers }) =>
-        (role === 'Primary' || hasSkippedPeer) && currentPeers?.every((peer) => !nodes.has(peer)) === true,
-    )
+    .filter(({ role, hasSkippedPeer = false }) => role === 'Primary' || hasSkippedPeer)
+    .filter(({ readsFromPeers = false }) => readsFromPeers || !nodes.has(self))
+    .filter(({ currentPeers }) => currentPeers?.every((peer) => !nodes.has(peer)) === true)
     .map(({ resource }) => resource)
 }
 
 /** Counts per room. Fenced rooms are left out. */
 export function volumesWithoutReplica({ self, durable }: State, volumes: LossFacts['storage']['volumes']): ReadonlyMap<Room, number> {
-  const running = (durable.membership?.members ?? []).filter(({ standing, room }) => standing !== 'fenced' && room !== self.room)
-  return new Map([...Map.groupBy(running, ({ room }) => room)].map(([room, members]) => [room, withoutReplicaOn(members, volumes).length]))
+  const running = (durable.membership?.members ?? []).filter(({ standing }) => standing !== 'fenced')
+  const rooms = [...Map.groupBy(running, ({ room }) => room)]
+  return new Map(rooms.map(([room, members]) => [room, withoutReplicaOn(members, self.node, volumes).length]))
 }
 
-/** The same for another node, from its report. */
-function reportedWithoutReplicaOn(members: readonly Member[], entries: readonly StorageEntry[] = []): readonly string[] {
+/** The same from a node's report. A good replica also counts if the one on these members lags, because the writer's report may be missing. */
+function reportedWithoutReplicaOn(members: readonly Member[], node: NodeId, entries: readonly StorageEntry[] = []): readonly string[] {
   const nodes = new Set(namesOf(members))
-  const isCurrent = ({ peer, isConnected, isPeerUpToDate, isPeerSkipped = false }: StorageEntry): boolean =>
-    nodes.has(peer) && isConnected && isPeerUpToDate && !isPeerSkipped
-  const written = Map.groupBy(
-    entries.filter(({ isPrimary }) => isPrimary),
-    ({ resource }) => resource,
-  )
-  return [...written].flatMap(([resource, ends]) => (ends.some(isCurrent) ? [] : [resource]))
+  const isCurrent = ({ peer, isOwnUpToDate, isConnected, isPeerUpToDate, isPeerSkipped = false }: StorageEntry): boolean =>
+    (nodes.has(node) && isOwnUpToDate) || (nodes.has(peer) && isConnected && isPeerUpToDate && !isPeerSkipped)
+  const isNewest = ({ peer, isPrimary, isOwnUpToDate, verdict }: StorageEntry): boolean =>
+    isPrimary || (isOwnUpToDate && nodes.has(peer) && verdict?.isPeerClient === false)
+  const volumes = [...Map.groupBy(entries, ({ resource }) => resource)]
+  return volumes.flatMap(([resource, ends]) => (ends.some(isNewest) && !ends.some(isCurrent) ? [resource] : []))
 }
 
-/** Only the writer knows that a volume has no replica elsewhere. */
-function onlyHere({ state, lost, remaining, storage: { volumes }, reported }: Loss): Found {
-  const ofNode = ({ node }: Member): readonly string[] =>
-    node === state.self.node ? withoutReplicaOn(remaining, volumes) : reportedWithoutReplicaOn(remaining, reported?.(node))
-  const names = [...new Set(lost.flatMap(ofNode))]
+/** Every node is asked, because a diskless writer may depend on this room from another one. */
+function onlyHere({ state: { self }, lost, remaining, storage: { volumes }, reported }: Loss): Found {
+  const fromReports = [...lost, ...remaining].flatMap(({ node }) => reportedWithoutReplicaOn(remaining, node, reported?.(node)))
+  const names = [...new Set([...withoutReplicaOn(remaining, self.node, volumes), ...fromReports])]
   return names.length > 0 && problem('NoOtherReplica', names)
 }
 

@@ -217,6 +217,23 @@ export const ruleMutations = [
   }),
   ...caughtBy('src/domain/drbd/skipped.test', 'domain/drbd/skipped.ts#rememberGap', { 'writerReturn === undefined && ': '' }),
   ...caughtBy('src/domain/drbd/skipped.test', 'domain/drbd/skipped.ts#hasWaitedEnough', { '2 * stuckForMs': '0' }),
+  ...caughtBy('src/domain/drbd/skipped.test', 'domain/drbd/skipped.ts#awaitsResync', {
+    "!hasDisk(resource, 'Inconsistent')": 'true',
+    '|| !isConnectedUpToDate(connection)': '',
+    'return reachesWriter &&': 'return',
+    "peerRole === 'Primary'": 'false',
+    "replicationState === 'Established'": 'true',
+  }),
+  ...caughtBy('src/domain/drbd/skipped.test', 'domain/drbd/skipped.ts', {
+    '!isIncomplete && (isResyncing': '(isResyncing',
+    '(known.stuckForMs ?? 0) >= STUCK_AFTER_MS': 'false',
+  }),
+  ...caughtBy('src/report/room-loss/assess.test', 'report/room-loss/assess.ts', {
+    'readsFromPeers ||': '',
+    '(nodes.has(node) && isOwnUpToDate)': 'nodes.has(node)',
+    'verdict?.isPeerClient === false': 'false',
+    '[...lost, ...remaining].flatMap': 'lost.flatMap',
+  }),
   ...caughtBy('src/domain/drbd/replicas/views.test', 'domain/drbd/replicas/views.ts#returningPeers', {
     'isNeeded(peer) ||': '',
     ' && suspended.fencing': '',

@@ -59,6 +59,7 @@ test('counts the volumes without a current replica in each room that is not fenc
     volume('Primary'),
     volume('Secondary'),
     { role: 'Primary', reasons: [] },
+    { ...volume('Primary', 'b2'), readsFromPeers: true },
   ]
   const shown = async (membership: typeof first): Promise<unknown> => {
     const metrics = createMetrics()
@@ -66,10 +67,16 @@ test('counts the volumes without a current replica in each room that is not fenc
     showAgent(metrics, { ...healthy().known, state, storage: { volumes, alarms: [] } as never })
     return (await metrics.volumesWithoutReplica.get()).values.map(({ labels, value }) => [labels.room, value])
   }
-  expect(await shown(first)).toEqual([['b', 2]])
+  expect(await shown(first)).toEqual([
+    ['a', 1],
+    ['b', 2],
+  ])
   // The node that had it is fenced, and its room is not.
-  expect(await shown(fencing(first, 'b1'))).toEqual([['b', 3]])
-  expect(await shown(fencing(first, 'b1', 'b2'))).toEqual([])
+  expect(await shown(fencing(first, 'b1'))).toEqual([
+    ['a', 1],
+    ['b', 3],
+  ])
+  expect(await shown(fencing(first, 'b1', 'b2'))).toEqual([['a', 1]])
 })
 
 test('a removed node counts neither as fenced nor as in maintenance', async () => {

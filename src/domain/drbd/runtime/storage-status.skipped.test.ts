@@ -21,13 +21,18 @@ const stale = rebooted(keptAfter(...story('a1')))
 const sources = (kept: Partial<KeptReplicas> | undefined) => skippedBy({ ...stale, ...kept }.memory.get('vm-05'))
 
 test.each([
-  ['a1', { unconfirmedBy: ['b1'] }],
+  ['a1', { unconfirmedBy: ['b1'], readsFromPeers: true }],
   ['b1', { currentPeers: [], hasSkippedPeer: true }],
 ])('%s still reports it after the reconnect and a reboot', (node, volume) => {
   const resource = recordedStatus(`skipped-3-after-reconnect.${node}`)
   const { memory } = rebooted(keptAfter(...story(node)))
   expect(alarmsOf(resource, new Set(), memory.get('vm-05'))).toMatchObject([{ kind: 'replica-skipped' }])
   expect(storageStatus(snapshotOf(resource), [], [], [], { ...NO_REPLICAS, memory }, false).volumes).toMatchObject([volume])
+})
+
+test('a node reads from its peers unless its own disk is UpToDate', () => {
+  const volumes = [outdated, hidden].flatMap((one) => storageStatus(snapshotOf(one), [], [], [], NO_REPLICAS, false).volumes)
+  expect(volumes.map(({ readsFromPeers }) => readsFromPeers)).toEqual([true, false])
 })
 
 test('the stale replica is resynced from the named peer, and only while that peer is connected', () => {

@@ -6,7 +6,13 @@ import type { FreezeJudgement } from '../freeze-mode.ts'
 import { NO_REPLICAS } from '../replicas/stored-replicas.ts'
 import { storageStatus } from './storage-status.ts'
 
-const resource = { name: 'pvc-1', role: 'Primary', connections: [], suspended: { fencing: false, quorum: false, noData: false } }
+const resource = {
+  name: 'pvc-1',
+  role: 'Primary',
+  volumes: [],
+  connections: [],
+  suspended: { fencing: false, quorum: false, noData: false },
+}
 const snapshot = { kind: 'known', resources: [resource], problems: [] } as unknown as DrbdSnapshot
 const inFreezeMode: FreezeJudgement = { resource: 'pvc-1', isConfigured: true, isOn: true, reasons: [], warnings: [] }
 

@@ -8,7 +8,7 @@ import { isConnectedUpToDate, isDiskless, isDisklessPeer, type Resource } from '
 import type { CatchUp } from '../replicas/in-sync.ts'
 import type { StorageCut } from '../replicas/storage-cut.ts'
 import type { KeptReplicas } from '../replicas/stored-replicas.ts'
-import { lacksWrites } from '../skipped.ts'
+import { lacksWrites, skippedBy } from '../skipped.ts'
 import type { DrbdHostFacts } from './host.ts'
 
 export interface VolumeStatus {
@@ -23,6 +23,8 @@ export interface VolumeStatus {
   readonly unconfirmedBy: readonly string[]
   /** Connected peers that have all writes of this replica. */
   readonly currentPeers?: readonly string[]
+  /** This node has no disk of its own with all writes. */
+  readonly readsFromPeers?: boolean
   /** DRBD skipped a peer's replica, so this one has writes that the peer lacks. */
   readonly hasSkippedPeer?: boolean
   /** What roomfence waits for, if it does. */
@@ -72,6 +74,7 @@ export function storageStatus(
           .filter(isConnectedUpToDate)
           .map(({ peer }) => peer)
           .filter((peer) => memory.get(name)?.get(peer)?.gap !== 'peer'),
+        readsFromPeers: resource.volumes.some(({ diskState }) => diskState !== 'UpToDate') || skippedBy(memory.get(name)).length > 0,
         hasSkippedPeer: [...(memory.get(name)?.values() ?? [])].some(({ gap }) => gap === 'peer'),
         waitsFor: noted.get(name) ?? null,
       }
