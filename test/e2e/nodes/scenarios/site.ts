@@ -148,7 +148,8 @@ const snapshotAtCut: NodeScenario = {
     const b2 = await prepareDiskless(lab)
     // Room b has to lose the cut.
     const witness = roomToWitness(b2.room)
-    await asSatellite(b2, 'drbdadm suspend-io all')
+    // Both at once, because the first guest would starve the second command.
+    await asSatellite(b2, 'for minor in $(drbdadm sh-minor all); do drbdsetup suspend-io $minor & done; wait')
     // One shell waits and resumes, so that the snapshot ends before the node's permit does.
     const untilFrozen = `minors=$(drbdadm sh-minor all); until [ $(drbdsetup status | grep -c user,fencing) = ${VMS.length} ]; do sleep 0.1; done`
     const resumed = asSatellite(b2, `${untilFrozen}; sleep 1; for minor in $minors; do drbdsetup resume-io $minor; done`)
