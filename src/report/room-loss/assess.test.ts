@@ -154,8 +154,8 @@ test('a room may not be lost while a volume that is written there has no current
 
 test('a room may not be lost while a diskless writer in the other room has its only current replica there', () => {
   const volume = { resource: 'vm-1', role: 'Primary', isFrozen: false, hasFreezeMode: true, reasons: [], warnings: [], unconfirmedBy: [] }
-  const own = (readsFromPeers: boolean, ...currentPeers: readonly string[]) =>
-    verdicts({ facts: { storage: { volumes: [{ ...volume, waitsFor: '', readsFromPeers, currentPeers }] } } })
+  const own = (lacksCurrentDisk: boolean, ...currentPeers: readonly string[]) =>
+    verdicts({ facts: { storage: { volumes: [{ ...volume, waitsFor: '', lacksCurrentDisk, currentPeers }] } } })
   expect([own(true, 'b1'), own(true, 'a2', 'b1'), own(false, 'b1')]).toEqual([
     ['yes', 'no'],
     ['yes', 'yes'],

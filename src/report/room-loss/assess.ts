@@ -196,7 +196,7 @@ function withoutReplicaOn(members: readonly Member[], self: NodeId, volumes: Los
   const nodes = new Set(namesOf(members))
   return volumes
     .filter(({ role, hasSkippedPeer = false }) => role === 'Primary' || hasSkippedPeer)
-    .filter(({ readsFromPeers = false }) => readsFromPeers || !nodes.has(self))
+    .filter(({ lacksCurrentDisk = false }) => lacksCurrentDisk || !nodes.has(self))
     .filter(({ currentPeers }) => currentPeers?.every((peer) => !nodes.has(peer)) === true)
     .map(({ resource }) => resource)
 }

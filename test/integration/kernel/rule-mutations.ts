@@ -229,7 +229,7 @@ export const ruleMutations = [
     '(known.stuckForMs ?? 0) >= STUCK_AFTER_MS': 'false',
   }),
   ...caughtBy('src/report/room-loss/assess.test', 'report/room-loss/assess.ts', {
-    'readsFromPeers ||': '',
+    'lacksCurrentDisk ||': '',
     '(nodes.has(node) && isOwnUpToDate)': 'nodes.has(node)',
     'verdict?.isPeerClient === false': 'false',
     '[...lost, ...remaining].flatMap': 'lost.flatMap',

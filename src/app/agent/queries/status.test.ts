@@ -59,7 +59,7 @@ test('counts the volumes without a current replica in each room that is not fenc
     volume('Primary'),
     volume('Secondary'),
     { role: 'Primary', reasons: [] },
-    { ...volume('Primary', 'b2'), readsFromPeers: true },
+    { ...volume('Primary', 'b2'), lacksCurrentDisk: true },
   ]
   const shown = async (membership: typeof first): Promise<unknown> => {
     const metrics = createMetrics()

@@ -21,7 +21,7 @@ const stale = rebooted(keptAfter(...story('a1')))
 const sources = (kept: Partial<KeptReplicas> | undefined) => skippedBy({ ...stale, ...kept }.memory.get('vm-05'))
 
 test.each([
-  ['a1', { unconfirmedBy: ['b1'], readsFromPeers: true }],
+  ['a1', { unconfirmedBy: ['b1'], lacksCurrentDisk: true }],
   ['b1', { currentPeers: [], hasSkippedPeer: true }],
 ])('%s still reports it after the reconnect and a reboot', (node, volume) => {
   const resource = recordedStatus(`skipped-3-after-reconnect.${node}`)
@@ -30,9 +30,9 @@ test.each([
   expect(storageStatus(snapshotOf(resource), [], [], [], { ...NO_REPLICAS, memory }, false).volumes).toMatchObject([volume])
 })
 
-test('a node reads from its peers unless its own disk is UpToDate', () => {
+test('a node lacks a current disk unless its own is UpToDate', () => {
   const volumes = [outdated, hidden].flatMap((one) => storageStatus(snapshotOf(one), [], [], [], NO_REPLICAS, false).volumes)
-  expect(volumes.map(({ readsFromPeers }) => readsFromPeers)).toEqual([true, false])
+  expect(volumes.map(({ lacksCurrentDisk }) => lacksCurrentDisk)).toEqual([true, false])
 })
 
 test('the stale replica is resynced from the named peer, and only while that peer is connected', () => {

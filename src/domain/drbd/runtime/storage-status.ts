@@ -24,7 +24,7 @@ export interface VolumeStatus {
   /** Connected peers that have all writes of this replica. */
   readonly currentPeers?: readonly string[]
   /** This node has no disk of its own with all writes. */
-  readonly readsFromPeers?: boolean
+  readonly lacksCurrentDisk?: boolean
   /** DRBD skipped a peer's replica, so this one has writes that the peer lacks. */
   readonly hasSkippedPeer?: boolean
   /** What roomfence waits for, if it does. */
@@ -74,7 +74,7 @@ export function storageStatus(
           .filter(isConnectedUpToDate)
           .map(({ peer }) => peer)
           .filter((peer) => memory.get(name)?.get(peer)?.gap !== 'peer'),
-        readsFromPeers: resource.volumes.some(({ diskState }) => diskState !== 'UpToDate') || skippedBy(memory.get(name)).length > 0,
+        lacksCurrentDisk: resource.volumes.some(({ diskState }) => diskState !== 'UpToDate') || skippedBy(memory.get(name)).length > 0,
         hasSkippedPeer: [...(memory.get(name)?.values() ?? [])].some(({ gap }) => gap === 'peer'),
         waitsFor: noted.get(name) ?? null,
       }
