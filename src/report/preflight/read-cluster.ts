@@ -73,7 +73,7 @@ async function forecastWithoutAgents(client: KubeClient, cluster: Survey, lost: 
     isFreezing: () => false,
     unaskedDrivers: [],
     mayReleaseVolumes: true,
-    obstacle: undefined,
+    obstacleFor: () => undefined,
   })
   return { capacity, vms: [], operator: undefined }
 }

@@ -6,7 +6,7 @@ import type { Statement } from '../../consensus/protocol/messages.ts'
 import { roomLosses } from '../conditions/agent-facts.ts'
 import { lossLines } from '../conditions/overview.ts'
 import type { LossFacts } from './assess.ts'
-import { problem } from './problems.ts'
+import { concerns, problem } from './problems.ts'
 
 const AT_MS = 10_000
 const nothing = { storage: { volumes: [] }, count: counted() }
@@ -144,25 +144,6 @@ test('a replica that its writer has not confirmed cannot take over', () => {
   expect(answers({ facts: { storage: storage(['a2']) } })).toEqual({ a: [], b: [] })
 })
 
-test('a room may not be lost while a volume that is written there has no current replica elsewhere', () => {
-  const volume = { resource: 'vm-1', role: 'Primary', isFrozen: false, hasFreezeMode: true, reasons: [], warnings: [], unconfirmedBy: [] }
-  const storage = (...currentPeers: readonly string[]) => ({ volumes: [{ ...volume, waitsFor: '', currentPeers }] })
-  const reason = 'vm-1: no other room has a replica that is UpToDate'
-  expect(answers({ facts: { storage: storage('a2') } })).toEqual({ a: [reason], b: [] })
-  expect(answers({ facts: { storage: storage('a2', 'b1') } })).toEqual({ a: [], b: [] })
-})
-
-test('a room may not be lost while a diskless writer in the other room has its only current replica there', () => {
-  const volume = { resource: 'vm-1', role: 'Primary', isFrozen: false, hasFreezeMode: true, reasons: [], warnings: [], unconfirmedBy: [] }
-  const own = (lacksCurrentDisk: boolean, ...currentPeers: readonly string[]) =>
-    verdicts({ facts: { storage: { volumes: [{ ...volume, waitsFor: '', lacksCurrentDisk, currentPeers }] } } })
-  expect([own(true, 'b1'), own(true, 'a2', 'b1'), own(false, 'b1')]).toEqual([
-    ['yes', 'no'],
-    ['yes', 'yes'],
-    ['yes', 'yes'],
-  ])
-})
-
 test('a room may not be lost if its pods would find no node', () => {
   expect(answers({ facts: { count: counted({ problems: { b: [problem('NoCapacity', ['shop/db'], 3, 'b')] } }) } })).toEqual({
     a: [],
@@ -202,19 +183,58 @@ test('an obstacle in the count makes the verdict no, and a warning does not', ()
   expect(verdicts({ facts: { count: counted({ problems }) } })).toEqual(['no', 'yes'])
 })
 
-test("a volume without a replica in the other room is an obstacle on every node, by its writer's report", () => {
-  const reportedWith = (isOwnUpToDate: boolean, isPeerUpToDate: boolean) => (node: string) =>
-    node === 'b1' ? [{ resource: 'vm-1', peer: 'a2', isPrimary: true, isConnected: true, isOwnUpToDate, isPeerUpToDate } as never] : []
-  expect(verdicts({ facts: { reported: reportedWith(true, false) } })).toEqual(['yes', 'no'])
-  expect(verdicts({ facts: { reported: reportedWith(false, true) } })).toEqual(['no', 'yes'])
-  expect(verdicts({ facts: { reported: reportedWith(true, true) } })).toEqual(['yes', 'yes'])
+const IN_SYNC = { resource: 'vm-1', isOwnUpToDate: true, isConnected: true, isPeerUpToDate: true, isPrimary: false, isFrozen: false }
+const replicaEnd = (peer: string, changed = {}, verdict = {}) => ({
+  ...IN_SYNC,
+  peer,
+  verdict: { isCurrent: true, isPeerClient: false, ...verdict },
+  ...changed,
+})
+const disklessEnd = (peer: string, changed = {}) =>
+  replicaEnd(peer, { isPrimary: true, isOwnUpToDate: false, ...changed }, { isCurrent: false })
+const lagging = (peer: string) => replicaEnd(peer, { isOwnUpToDate: false }, { isCurrent: false })
+const reporting = (reports: Record<string, readonly object[] | undefined>): Scene => ({
+  facts: { reported: (node) => (node in reports ? reports[node] : []) as never },
 })
 
-test("a replica that lags is an obstacle without the writer's report", () => {
-  const end = { resource: 'vm-1', isPrimary: false, isConnected: true, isOwnUpToDate: true, isPeerUpToDate: false }
-  const withPeer = (peer: string, isPeerClient: boolean) =>
-    verdicts({ facts: { reported: (node) => (node === 'b1' ? [{ ...end, peer, verdict: { isPeerClient } } as never] : []) } })
-  expect(withPeer('a2', false)).toEqual(['yes', 'no'])
-  // An unused volume that has no replica in the other room needs no operator.
-  expect([...withPeer('a2', true), ...withPeer('b2', false)]).toEqual(['yes', 'yes', 'yes', 'yes'])
+test('a room may not be lost while a volume that is written there has no current replica elsewhere', () => {
+  expect(answers(reporting({ a1: [replicaEnd('a2', { isPrimary: true })], a2: [replicaEnd('a1')] }))).toEqual({
+    a: ['vm-1: no other room has a replica that is known to be current'],
+    b: [],
+  })
+  expect(verdicts(reporting({ a1: [replicaEnd('b1', { isPrimary: true })], b1: [replicaEnd('a1')] }))).toEqual(['yes', 'yes'])
+})
+
+test('a room may not be lost while a diskless writer in the other room has its only current replica there', () => {
+  const a1 = [replicaEnd('b2', {}, { isPeerClient: true })]
+  expect(verdicts(reporting({ a1, b2: [disklessEnd('a1')] }))).toEqual(['no', 'yes'])
+  const b1 = [replicaEnd('a1'), replicaEnd('b2', {}, { isPeerClient: true })]
+  expect(verdicts(reporting({ a1, b1, b2: [disklessEnd('a1'), disklessEnd('b1')] }))).toEqual(['yes', 'yes'])
+})
+
+test('a replica that is UpToDate does not count until its verdict is current', () => {
+  const a1 = [replicaEnd('b1', { isPrimary: true })]
+  expect(verdicts(reporting({ a1, b1: [replicaEnd('a1', {}, { isCurrent: false })] }))).toEqual(['no', 'yes'])
+})
+
+test('an unused volume is an obstacle if its replica in the other room lags, and not if it has none there', () => {
+  const withPeer = (peer: string, changed: object, verdict: object = {}) =>
+    verdicts(reporting({ b1: [replicaEnd(peer, { isPeerUpToDate: false, ...changed }, verdict)], [peer]: [lagging('b1')] }))
+  expect(withPeer('a2', {})).toEqual(['yes', 'no'])
+  expect(withPeer('a2', { isPeerSkipped: true, verdict: undefined })).toEqual(['yes', 'no'])
+  expect([...withPeer('a2', {}, { isPeerClient: true }), ...withPeer('b2', {})]).toEqual(['yes', 'yes', 'yes', 'yes'])
+})
+
+test('the answer is unknown for a room in which a node does not report its replicas', () => {
+  const [a, b] = lossesIn(reporting({ a1: [replicaEnd('b1')], b1: undefined }))
+  expect([a?.verdict, b?.verdict]).toEqual(['yes', 'unknown'])
+  expect(b?.unknowns.map(({ reason }) => reason)).toEqual(['there is no current report on the replicas of b1'])
+  // A site without DRBD has nothing to report.
+  expect(verdicts(reporting({ b1: undefined }))).toEqual(['yes', 'yes'])
+})
+
+test('an obstacle that names volumes concerns only the workloads that use them', () => {
+  const all = [problem('NoOtherReplica', ['vm-1']), problem('ReplicaUnconfirmed', ['vm-1'], 'a1'), problem('NoProof', ['b1'])]
+  expect(all.map((one) => concerns(one, ['vm-2']))).toEqual([false, false, true])
+  expect(all.map((one) => concerns(one, ['vm-2', 'vm-1']))).toEqual([true, true, true])
 })

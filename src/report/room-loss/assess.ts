@@ -17,6 +17,7 @@ import type { State } from '../../consensus/protocol/state.ts'
 import { isWitnessInReach } from '../../consensus/protocol/witness-view.ts'
 import type { StorageEntry } from '../../consensus/wire/storage-report.ts'
 import type { DatastoreStatus } from '../../domain/datastore/runtime/run-datastore.ts'
+import { lastReplicas } from '../../domain/drbd/replicas/last-replicas.ts'
 import type { StorageStatus } from '../../domain/drbd/runtime/storage-status.ts'
 import { type Findings, flatten } from '../check.ts'
 import { problem, type RoomProblem, withSeverity } from './problems.ts'
@@ -39,7 +40,7 @@ export interface LossFacts {
   readonly state: State
   readonly nowMs: number
   readonly storage: Pick<StorageStatus, 'volumes'>
-  /** Another node's recent report on its replicas in the present epoch, if any. */
+  /** A node's recent report on its replicas in the present epoch, if any. */
   readonly reported?: (node: NodeId) => readonly StorageEntry[] | undefined
   /** Undefined where this node has no instance of it. */
   readonly datastore?: DatastoreStatus | undefined
@@ -208,22 +209,18 @@ export function volumesWithoutReplica({ self, durable }: State, volumes: LossFac
   return new Map(rooms.map(([room, members]) => [room, withoutReplicaOn(members, self.node, volumes).length]))
 }
 
-/** The same from a node's report. A good replica also counts if the one on these members lags, because the writer's report may be missing. */
-function reportedWithoutReplicaOn(members: readonly Member[], node: NodeId, entries: readonly StorageEntry[] = []): readonly string[] {
-  const nodes = new Set(namesOf(members))
-  const isCurrent = ({ peer, isOwnUpToDate, isConnected, isPeerUpToDate, isPeerSkipped = false }: StorageEntry): boolean =>
-    (nodes.has(node) && isOwnUpToDate) || (nodes.has(peer) && isConnected && isPeerUpToDate && !isPeerSkipped)
-  const isNewest = ({ peer, isPrimary, isOwnUpToDate, verdict }: StorageEntry): boolean =>
-    isPrimary || (isOwnUpToDate && nodes.has(peer) && verdict?.isPeerClient === false)
-  const volumes = [...Map.groupBy(entries, ({ resource }) => resource)]
-  return volumes.flatMap(([resource, ends]) => (ends.some(isNewest) && !ends.some(isCurrent) ? [resource] : []))
-}
-
-/** Every node is asked, because a diskless writer may depend on this room from another one. */
-function onlyHere({ state: { self }, lost, remaining, storage: { volumes }, reported }: Loss): Found {
-  const fromReports = [...lost, ...remaining].flatMap(({ node }) => reportedWithoutReplicaOn(remaining, node, reported?.(node)))
-  const names = [...new Set([...withoutReplicaOn(remaining, self.node, volumes), ...fromReports])]
-  return names.length > 0 && problem('NoOtherReplica', names)
+/** The same rule as for a maintenance of the room. A diskless writer may depend on it from another room. */
+function onlyHere({ membership, lost, remaining, reported = () => undefined }: Loss): Found {
+  const stays = new Set(namesOf(remaining))
+  const ends = [...lost, ...remaining].flatMap(({ node }) => reported(node) ?? [])
+  // No VM waits for an unused volume that has no replica elsewhere by design.
+  const isNeeded = ({ peer, isPrimary, isPeerSkipped = false, verdict }: StorageEntry): boolean =>
+    isPrimary || (stays.has(peer) && (isPeerSkipped || verdict?.isPeerClient === false))
+  const needed = new Set(ends.filter(isNeeded).map(({ resource }) => resource))
+  const leaving = lost.map(({ node }) => node)
+  const last = lastReplicas(membership, leaving, reported).filter((resource) => needed.has(resource))
+  const silent = ends.length > 0 ? leaving.filter((node) => reported(node) === undefined) : []
+  return [last.length > 0 && problem('NoOtherReplica', last), silent.length > 0 && problem('ReplicasUnreported', silent)]
 }
 
 /** What a room needs to regain its votes. */

@@ -77,7 +77,7 @@ const OBSTACLES = {
     ),
   NoOtherReplica: (volumes: Names) =>
     say(
-      `${firstNames(volumes)}: no other room has a replica that is UpToDate`,
+      `${firstNames(volumes)}: no other room has a replica that is known to be current`,
       'drbdsetup status: connect the replica there, or wait for its resync; else make one there',
     ),
   StandbyLagging: (_: Names, weakness: string | null) =>
@@ -110,6 +110,8 @@ const UNKNOWNS = {
       counter === node ? 'capacity has not been checked yet' : `${node} has no current capacity check from ${counter}`,
       `roomfence drill ${room} checks it now`,
     ),
+  ReplicasUnreported: (nodes: Names) =>
+    say(`there is no current report on the replicas of ${firstNames(nodes)}`, 'run roomfence status there, or start the agent there'),
   DatastoreUnseen: (instances: Names, node: string) =>
     say(`${node} cannot see the datastore`, `run roomfence status on ${instances.join(' or ')}`),
   ControlPlaneUnknown: (_: Names, key: Component) => say(`the cluster does not show where ${COMPONENTS[key].name} runs`, stateIt(key)),
@@ -159,3 +161,7 @@ export function problem<Code extends RoomProblem['code']>(code: Code, ...fields:
 
 export const withSeverity = (severity: keyof typeof BY_SEVERITY, problems: readonly RoomProblem[]): readonly RoomProblem[] =>
   problems.filter(({ code }) => code in BY_SEVERITY[severity])
+
+/** Whether an obstacle matters to a workload with these volumes. One that names volumes spares all other workloads. */
+export const concerns = ({ code, subject = [] }: RoomProblem, volumes: readonly string[]): boolean =>
+  (code !== 'NoOtherReplica' && code !== 'ReplicaUnconfirmed') || volumes.some((name) => subject.includes(name))

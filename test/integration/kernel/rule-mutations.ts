@@ -229,11 +229,14 @@ export const ruleMutations = [
     '(known.stuckForMs ?? 0) >= STUCK_AFTER_MS': 'false',
   }),
   ...caughtBy('src/report/room-loss/assess.test', 'report/room-loss/assess.ts', {
-    'lacksCurrentDisk ||': '',
-    '(nodes.has(node) && isOwnUpToDate)': 'nodes.has(node)',
+    'isPeerSkipped || ': '',
     'verdict?.isPeerClient === false': 'false',
     '[...lost, ...remaining].flatMap': 'lost.flatMap',
+    'needed.has(resource)': 'true',
+    'ends.length > 0': 'true',
+    'silent.length > 0': 'false',
   }),
+  ...caughtBy('src/app/agent/queries/status.test', 'report/room-loss/assess.ts', { 'lacksCurrentDisk ||': '' }),
   ...caughtBy('src/domain/drbd/replicas/views.test', 'domain/drbd/replicas/views.ts#returningPeers', {
     'isNeeded(peer) ||': '',
     ' && suspended.fencing': '',

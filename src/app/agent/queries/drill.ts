@@ -22,7 +22,7 @@ import type { AgentFacts } from '../../../report/conditions/agent-facts.ts'
 import { controllersInOneRoom, deadNodeDelay, kubeletDelay, watchdogDelay } from '../../../report/conditions/delays.ts'
 import { assessRoomLoss, roomsIn, statedBy } from '../../../report/room-loss/assess.ts'
 import { controlPlaneProblems } from '../../../report/room-loss/control-plane.ts'
-import { problem, type RoomProblem, withSeverity } from '../../../report/room-loss/problems.ts'
+import { concerns, problem, type RoomProblem, withSeverity } from '../../../report/room-loss/problems.ts'
 import { clusterProblems, readSurvey, rehearsedFence, type Survey } from '../../../report/room-loss/survey.ts'
 import { mayReleaseVolumes } from './cluster-reads.ts'
 
@@ -179,6 +179,7 @@ export async function forecastRoom(room: string, cluster: Survey, options: Drill
   const otherDrivers = [...snapshot.volumes.values()].map(({ driver }) => driver).filter((driver) => !failover.drbdDrivers.includes(driver))
   const provedAfterMs = (node: string): number | undefined => timedProofMs(known, nodeId(node))
   const isNetworkNeeded = hasNetworkFence && nodes.some((node) => provedAfterMs(node) === undefined)
+  const { obstacles } = assessRoomLoss(room, controlPlaneProblems(room, cluster, cluster), known)
   return forecast({
     committed: rehearsedFence(nodes, membership),
     snapshot,
@@ -191,7 +192,7 @@ export async function forecastRoom(room: string, cluster: Survey, options: Drill
     isFreezing: freezingOf(known, storageFacts),
     unaskedDrivers: [LONGHORN_DRIVER, ...known.arrays.map(({ driver }) => driver), ...new Set(isNetworkNeeded ? otherDrivers : [])],
     mayReleaseVolumes: hasExclusive && (await mayReleaseVolumes(client, signal)) === true,
-    obstacle: assessRoomLoss(room, controlPlaneProblems(room, cluster, cluster), known).obstacles[0]?.reason,
+    obstacleFor: (handles) => obstacles.find((one) => concerns(one, handles))?.reason,
   })
 }
 

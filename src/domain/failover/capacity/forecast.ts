@@ -34,8 +34,8 @@ export interface ForecastInput extends Pick<PlanInput, 'committed' | 'snapshot' 
   readonly unaskedDrivers: readonly string[]
   /** The RBAC rules of earlier releases do not allow that. */
   readonly mayReleaseVolumes: boolean
-  /** Why the room itself might not be fenced, if there is a reason. */
-  readonly obstacle: string | undefined
+  /** Why the room might not be fenced, or one of these volumes not be taken over. */
+  readonly obstacleFor: (handles: readonly string[]) => string | undefined
 }
 
 export interface Forecast {
@@ -218,7 +218,8 @@ function restartOf(verdict: PodVerdict, fit: Fit | undefined, { input, early, pl
     ...(verdict.proof !== 'none' && { proof: verdict.proof }),
     seconds: Math.ceil(Math.max(input.fenceMs, afterMs) / 1_000),
   }
-  if (input.obstacle !== undefined) return { ...judged('unknown', 'Room', input.obstacle), ...restart }
+  const obstacle = input.obstacleFor(classified.volumes.map(({ name }) => name.handle))
+  if (obstacle !== undefined) return { ...judged('unknown', 'Room', obstacle), ...restart }
   if (!isPredictable)
     return {
       ...judged('unknown', 'TemplateChanged', 'its template has changes that wait for a restart, and may need another node'),
