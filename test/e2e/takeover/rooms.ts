@@ -16,6 +16,7 @@ import { joinedNodes } from './joined-nodes.ts'
 import { installGuard, startHostAgent } from './host-agents.ts'
 import { createKine, type Kine, kinePidFile } from './kine-unit.ts'
 import { startLivingServer } from './service-proxy.ts'
+import { staticPods } from './static-pods.ts'
 import { createPostgres, type Postgres } from './postgres.ts'
 import { type Replicas, startReplicas } from './replicas.ts'
 
@@ -148,29 +149,6 @@ export const untilInSync = async (rooms: Rooms): Promise<unknown> =>
     throw new Error(JSON.stringify(all))
   })
 
-interface RoomsServer {
-  readonly plane: ControlPlane
-  readonly name: string
-  readonly kine: Kine
-  readonly client: ApiClient
-}
-
-/** As a load balancer asks (docs/integrations/datastore.md): after a blackout nothing can be written yet. */
-const READY = '/readyz?exclude=poststarthook/bootstrap-controller'
-
-/** A kine that starts beside a busy one may say an old revision for ever (docs/limits.md): both are started again then, as an operator does it. */
-async function startApiServer({ plane, name, kine, client }: RoomsServer): Promise<void> {
-  for (let left = 2; ; left--) {
-    kine.start()
-    const program = plane.restart(name)
-    const isReady = until(`${name} is ready`, 45_000, async () => (await client.get<string>(READY)) === 'ok', 500)
-    if (left === 0) return void (await isReady)
-    if (await isReady.catch(() => false)) return
-    process.stderr.write(`${name} is not ready, and is started again with its kine\n`)
-    await Promise.all([program.kill(), kine.kill()])
-  }
-}
-
 /** @param leaderFlags for all that have a leader: the controller manager, the scheduler and virt-controller */
 export async function startRooms(leaderFlags: readonly string[] = []): Promise<Rooms> {
   const keeper = keepProcesses('takeover')
@@ -219,20 +197,10 @@ export async function startRooms(leaderFlags: readonly string[] = []): Promise<R
     // From here on writes wait for the other room. The control plane has written thousands by now.
     await postgres['room-a'].query('select pg_reload_conf()')
     const roomfence = await startRoomfence(controlPlane, nodes, 'room-b', { ofNodes, isEachRoomLost: true })
-    const suffix = { 'room-a': '', 'room-b': '-room-b' }
-    const programsOf = (room: RoomName): readonly string[] =>
-      ['kube-apiserver', 'kube-controller-manager', 'kube-scheduler', 'virt-controller'].map((name) => `${name}${suffix[room]}`)
-    const apiServerOf = (room: RoomName): string => `kube-apiserver${suffix[room]}`
     const plane = controlPlane
-    /** Its API server, and then those that end without one: their kubelet starts them again. */
-    const startPrograms = async (room: RoomName): Promise<void> => {
-      const apiServer = apiServerOf(room)
-      await startApiServer({ plane, name: apiServer, kine: started[room], client: clients[room] })
-      for (const name of programsOf(room).filter((one) => one !== apiServer)) {
-        await plane.program(name).kill()
-        plane.restart(name)
-      }
-    }
+    const pods = await forRooms(async (room) =>
+      staticPods({ plane, suffix: room === 'room-a' ? '' : `-${room}`, kine: started[room], client: clients[room] }),
+    )
     const roomOf = (room: RoomName): ControlRoom => ({
       name: room,
       postgres: postgres[room],
@@ -242,10 +210,10 @@ export async function startRooms(leaderFlags: readonly string[] = []): Promise<R
         rmSync(oldFile(keeper.directory, room))
         await postgres[room].follow()
       },
-      killApiServer: async () => plane.program(apiServerOf(room)).kill(),
+      killApiServer: pods[room].killApiServer,
       startApiServer: async () => {
         await started[room].kill()
-        await startPrograms(room)
+        await pods[room].start()
       },
       powerOff: async (node) => {
         // A room without power sends no TCP resets.
@@ -253,7 +221,7 @@ export async function startRooms(leaderFlags: readonly string[] = []): Promise<R
         await Promise.all([
           postgres[room].kill(),
           started[room].kill(),
-          ...programsOf(room).map(async (name) => plane.program(name).kill()),
+          pods[room].kill(),
           nodes.powerOff(node === undefined ? { room } : { nodes: [node] }),
           volumes.powerOff(node ?? room),
         ])
@@ -261,7 +229,7 @@ export async function startRooms(leaderFlags: readonly string[] = []): Promise<R
       powerOn: async (node) => {
         if (node === undefined) network.restore(room)
         await Promise.all([postgres[room].start(), volumes.powerOn(node ?? room)])
-        await startPrograms(room)
+        await pods[room].start()
         await nodes.powerOn(node === undefined ? { room } : { nodes: [node] })
       },
       bootHosts: async () => {
@@ -270,7 +238,7 @@ export async function startRooms(leaderFlags: readonly string[] = []): Promise<R
         return nodes.nodes.filter((node) => node.room === room).map((node) => startHostAgent(keeper, node))
       },
       startCluster: async () => {
-        await startPrograms(room)
+        await pods[room].start()
         await nodes.powerOn({ room })
       },
     })
