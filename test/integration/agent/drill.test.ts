@@ -72,6 +72,18 @@ test('lists the VMs that would stay down because no survivor has their data', as
   expect(drillExitCode(result)).toBe(1)
 })
 
+test('keeps a VM protected if only another volume lacks a replica in the other room', async () => {
+  const stateWithout = async (resource: string) => {
+    const options = optionsOf()
+    const ends = [{ resource, peer: '', isPrimary: true, isOwnUpToDate: true }]
+    const result = await drill('b', { ...options, known: { ...options.known, reported: (node) => (node === 'b1' ? (ends as never) : []) } })
+    return [drillExitCode(result), result.vms[0]?.state]
+  }
+  const [volume] = bed.store.list('persistentvolumes') as unknown as readonly { spec: { csi: { volumeHandle: string } } }[]
+  expect(await stateWithout('another')).toEqual([1, 'protected'])
+  expect(await stateWithout(volume?.spec.csi.volumeHandle ?? '')).toEqual([1, 'unknown'])
+})
+
 test('reports the downtime that a controller in the room, a long watchdog and the kubelet add, and still passes', async () => {
   const spec = { nodeName: 'b2', containers: [{ name: 'main', image: 'registry.example/linstor:1' }] }
   bed.store.create('pods', { metadata: { name: 'linstor-controller-0', namespace: DEMO_NAMESPACE }, spec })
