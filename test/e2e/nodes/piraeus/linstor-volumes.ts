@@ -78,16 +78,23 @@ export async function isInSync(machine: Machine): Promise<boolean> {
 export const createPool = (node: string, name: string): Promise<unknown> =>
   linstor(`nodes/${node}/storage-pools`, { storage_pool_name: name, provider_kind: 'LVM', props: { 'StorDriver/StorPoolName': name } })
 
-/** Only thin pools have snapshots. They use the space that the block volume leaves free. */
-export async function createThinGroup(lab: Lab, name: string): Promise<void> {
-  if ((await linstor<{ name: string }[]>('resource-groups')).some((group) => group.name === name)) return
-  for (const node of ['a1', 'b1']) {
+/** Only thin pools have snapshots. They use the space that the block volume leaves free, and are removed afterwards because clones need it too. */
+export async function withThinGroup<T>(lab: Lab, name: string, work: () => Promise<T>): Promise<T> {
+  const nodes = ['a1', 'b1']
+  for (const node of nodes) {
     await lab.machine(node).shell('modprobe dm-thin-pool')
     await inSatellite(lab.machine(node), `lvcreate --thinpool ${name} --size 32M --poolmetadataspare n pool-block`)
     const props = { 'StorDriver/StorPoolName': `pool-block/${name}` }
     await linstor(`nodes/${node}/storage-pools`, { storage_pool_name: name, provider_kind: 'LVM_THIN', props })
   }
   await linstor('resource-groups', { name, select_filter: { place_count: 2, storage_pool_list: [name], replicas_on_different: [ZONE] } })
+  const result = await work()
+  await linstor(`resource-groups/${name}`, {}, 'DELETE')
+  for (const node of nodes) {
+    await linstor(`nodes/${node}/storage-pools/${name}`, {}, 'DELETE')
+    await inSatellite(lab.machine(node), `lvremove --yes pool-block/${name}`)
+  }
+  return result
 }
 
 /** @param isZoned whether the group has `replicasOnDifferent`. Without it, LINSTOR adds a tie-breaker if there is a third node. */

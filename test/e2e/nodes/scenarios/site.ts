@@ -7,7 +7,7 @@ import { upgradeWith } from '../lab/install.ts'
 import type { Machine } from '../lab/machines.ts'
 import { betweenRooms, roomToWitness, storageBetweenRooms, switchPort } from '../lab/network.ts'
 import type { Lab } from '../lab/real-nodes.ts'
-import { createPool, createThinGroup, inSatellite, isInSync, linstor } from '../piraeus/linstor-volumes.ts'
+import { createPool, inSatellite, isInSync, linstor, withThinGroup } from '../piraeus/linstor-volumes.ts'
 import { VMS } from '../vm/disks.ts'
 import { prepareDiskless } from './diskless.ts'
 import { stalledBy, timedFailOver } from './drbd.ts'
@@ -206,8 +206,7 @@ const snapshotRestored: NodeScenario = {
     const a1 = lab.machine('a1')
     const untilInSync = () => lab.until('the replicas are in sync', () => isInSync(a1))
     const expand = () => linstor('resource-definitions/restored/volume-definitions/0', { size_kib: 3 * EXTRA_KIB }, 'PUT')
-    await createThinGroup(lab, 'thin')
-    return undisturbed(lab, async () => {
+    const restore = async (): Promise<void> => {
       await linstor('resource-groups/thin/spawn', { resource_definition_name: 'source', volume_sizes: [EXTRA_KIB] })
       await untilInSync()
       await inSatellite(a1, `sh -ec 'printf marker | dd of=$(drbdadm sh-dev source) conv=fsync'`)
@@ -222,7 +221,8 @@ const snapshotRestored: NodeScenario = {
       await untilInSync()
       assert.equal(await inSatellite(lab.machine('b1'), `sh -ec 'head -c 6 $(drbdadm sh-dev restored)'`), 'marker')
       for (const path of ['restored', 'source/snapshots/nightly', 'source']) await linstor(`resource-definitions/${path}`, {}, 'DELETE')
-    })
+    }
+    return withThinGroup(lab, 'thin', () => undisturbed(lab, restore))
   },
 }
 
