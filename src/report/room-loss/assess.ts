@@ -17,7 +17,7 @@ import type { State } from '../../consensus/protocol/state.ts'
 import { isWitnessInReach } from '../../consensus/protocol/witness-view.ts'
 import type { StorageEntry } from '../../consensus/wire/storage-report.ts'
 import type { DatastoreStatus } from '../../domain/datastore/runtime/run-datastore.ts'
-import { lastReplicas } from '../../domain/drbd/replicas/last-replicas.ts'
+import { lastReplicasInLoss } from '../../domain/drbd/replicas/last-replicas.ts'
 import type { StorageStatus } from '../../domain/drbd/runtime/storage-status.ts'
 import { type Findings, flatten } from '../check.ts'
 import { problem, type RoomProblem, withSeverity } from './problems.ts'
@@ -209,7 +209,7 @@ export function volumesWithoutReplica({ self, durable }: State, volumes: LossFac
   return new Map(rooms.map(([room, members]) => [room, withoutReplicaOn(members, self.node, volumes).length]))
 }
 
-/** The same rule as for a maintenance of the room. A diskless writer may depend on it from another room. */
+/** Every node's report counts, because a diskless writer may depend on this room from another one. */
 function onlyHere({ membership, lost, remaining, reported = () => undefined }: Loss): Found {
   const stays = new Set(namesOf(remaining))
   const ends = [...lost, ...remaining].flatMap(({ node }) => reported(node) ?? [])
@@ -218,7 +218,7 @@ function onlyHere({ membership, lost, remaining, reported = () => undefined }: L
     isPrimary || (stays.has(peer) && (isPeerSkipped || verdict?.isPeerClient === false))
   const needed = new Set(ends.filter(isNeeded).map(({ resource }) => resource))
   const leaving = lost.map(({ node }) => node)
-  const last = lastReplicas(membership, leaving, reported).filter((resource) => needed.has(resource))
+  const last = lastReplicasInLoss(membership, leaving, reported).filter((resource) => needed.has(resource))
   const silent = ends.length > 0 ? leaving.filter((node) => reported(node) === undefined) : []
   return [last.length > 0 && problem('NoOtherReplica', last), silent.length > 0 && problem('ReplicasUnreported', silent)]
 }

@@ -327,6 +327,13 @@ export const ruleMutations = [
   ...caughtBy('src/domain/drbd/replicas/last-replicas', 'domain/drbd/replicas/last-replicas.ts', {
     'kept.delete(resource)': 'kept.has(resource)',
     'isPrimary && !isFrozen': 'isPrimary',
+    '[...going, ...staying]': '[...going]',
+    '!end.isOwnUpToDate': 'true',
+    '!written.has(resource)': 'true',
+    'verdict?.isPeerClient !== true': 'true',
+    'verdict?.survivesLoss ?? isPrimary': 'isPrimary',
+    '!doubted.has(resource)': 'true',
+    'end.isPrimary ?': 'false ?',
   }),
   ...caughtBy('src/consensus/protocol/shutdown', 'consensus/protocol/shutdown.ts#awaitedReturns', {
     'isLastVoter || ': '',
