@@ -54,7 +54,7 @@ class FixedOrder extends BaseSequencer {
 }
 
 /** `.ci/run` leaves these tests out, unless it is given `--full`. */
-const tags = [{ name: 'extended', description: 'Slow, and repeats on real programs what a quicker test covers.' }]
+const tags = [{ name: 'extended', description: 'Slow, and runs only mutants, or repeats on real programs what a quicker test covers.' }]
 
 /** An agent or command that is started from the sources needs 40 % less CPU with this cache. */
 const env = { NODE_COMPILE_CACHE: join(import.meta.dirname, 'node_modules/.cache/node') }
@@ -72,7 +72,14 @@ const inProcess = {
   // These tests wait for timers and programs about half of the time.
   maxWorkers: 3,
 }
-const simulated = { ...native, setupFiles: ['test/simulation/behind.ts'], testTimeout: 600_000, sequence: { groupOrder: 1 }, maxWorkers: 2 }
+const simulated = {
+  ...native,
+  tags,
+  setupFiles: ['test/simulation/behind.ts'],
+  testTimeout: 600_000,
+  sequence: { groupOrder: 1 },
+  maxWorkers: 2,
+}
 
 /** A demo scenario needs about one core, and more while it starts, so they run one at a time. */
 const withDemo = {

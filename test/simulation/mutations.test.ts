@@ -47,6 +47,7 @@ describe('ordinary hostile schedules', () => {
 
   it.each(mutations.filter((one) => searchSeeds > 0 || one.firstSeed !== undefined))(
     'catch: $name',
+    { tags: 'extended', timeout: searchSeeds > 0 ? 1_200_000 : 120_000 },
     async ({ name, edits, caughtBy, firstSeed = 1 }) => {
       const mutant = await buildMutant(caughtBy === 'invariant' ? edits : [...edits, ...withoutInvariants])
       const seeds = searchSeeds > 0 ? seedsFrom(1, searchSeeds) : seedsFrom(1, MORE)
@@ -56,7 +57,6 @@ describe('ordinary hostile schedules', () => {
       expect(caught, `the mutation survived ${seeds.length} seeds`).toBeDefined()
       expect(caught?.property).toBe(caughtBy)
     },
-    searchSeeds > 0 ? 1_200_000 : 120_000,
   )
 
   it('violate no property with the shipped code, on the seeds that catch the mutations', async () => {

@@ -4,7 +4,7 @@ import { findScenario } from '../../src/testbed/sim/run/scenarios.ts'
 import { buildMutant, withoutInvariants } from './mutant.ts'
 import { scenarioMutations } from './scenario-mutations.ts'
 
-it.each(scenarioMutations)('$scenario fails if $name', async ({ edits, scenario, isFreezeMode }) => {
+it.each(scenarioMutations)('$scenario fails if $name', { tags: 'extended' }, async ({ edits, scenario, isFreezeMode }) => {
   const mutant = await buildMutant([...edits, ...withoutInvariants])
   const variants = findScenario(scenario).filter((one) => isFreezeMode === undefined || one.isFreezeMode === isFreezeMode)
   for (const { schedule, checkpoints } of variants) {
