@@ -9,7 +9,7 @@ function alertOf({ alert }: ConditionType): string {
   if (alert === undefined) return ''
   return typeof alert === 'string'
     ? `[${alert}](../runbook.md#${alert.toLowerCase()})`
-    : `${alert.severity} after ${alert.afterMs / 1000} s`
+    : `${alert.severity} after ${alert.afterMs / 1000} s${alert.isOnlyArmed ? ', once armed' : ''}`
 }
 
 const page = `# Conditions

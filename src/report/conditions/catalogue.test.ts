@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { AT_MS, counted, healthy, setup, volume } from '../../../test/support/known.ts'
+import { AT_MS, counted, healthy, setup, testTracker, volume } from '../../../test/support/known.ts'
 import { lostFence } from '../../../test/support/lost-vms.ts'
 import { type Agent, fencing, first, heartbeat, unfencing } from '../../../test/support/protocol-states.ts'
 import { SPOKEN } from '../../consensus/protocol/formats.ts'
@@ -279,4 +279,37 @@ test('a witness that was never reached is not called an older version', () => {
     return checkAll(known).find(({ id }) => id === 'OlderVersion')?.outcome
   }
   expect([outcome(-Infinity), outcome(AT_MS)]).toEqual(['pass', 'warn'])
+})
+
+const inDryRun = (known: AgentFacts): AgentFacts => ({
+  ...known,
+  state: { ...known.state, brakes: { ...known.state.brakes, isDryRun: true } },
+})
+const spoil = (id: string): AgentFacts => spoiled[id]?.[1]() ?? expect.fail(id)
+
+test.each([
+  ['FreezeModeMissing', inDryRun(spoil('FreezeModeMissing'))],
+  ['VolumeNotice', inDryRun(spoil('VolumeNotice'))],
+  ['WitnessBehindRoom', healthy().known],
+  ['LargePacketsLost', healthy().known],
+  ['VmUnprotected', healthy().known],
+  ['WatchdogTooShort', spoil('NoWatchdog')],
+  ['WatchdogNoWayOut', spoil('NoWatchdog')],
+  ['WatchdogMayStop', withKnown({ host: undefined })()],
+  ['ClockRateDiffers', withKnown({ clockRates: new Map() })()],
+  ['RightsMissing', withKnown({ lackingRights: undefined })()],
+  ['NodeUnguarded', withKnown({ count: undefined })()],
+  ['DrbdUnreadable', withKnown({ storage: { problem: null, volumes: [], alarms: [] } })()],
+])('%s gets no tick without evidence', (id, known) => {
+  expect(checkAll(known).find((one) => one.id === id)).toMatchObject({ outcome: 'pass', detail: expect.stringMatching(/^not checked: /) })
+})
+
+test('a DRBD peer outside both rooms is a warning in dry run, and an alert only after arming', async () => {
+  const { review, metrics } = testTracker(conditionTypes.filter(({ id }) => id === 'DrbdPeerOutsideRooms'))
+  const alertsAt = async (known: AgentFacts, nowMs: number) => {
+    expect(review({ ...known, nowMs })).toMatchObject([{ severity: 'warn' }])
+    return (await metrics.conditionAlert.get()).values.length
+  }
+  const armed = spoil('DrbdPeerOutsideRooms')
+  expect([await alertsAt(inDryRun(armed), 0), await alertsAt(inDryRun(armed), 900_000), await alertsAt(armed, 901_000)]).toEqual([0, 0, 1])
 })

@@ -10,7 +10,7 @@ export interface ConditionType extends Pick<Check<AgentFacts>, 'id' | 'isInUse' 
   /** Its line in `roomfence check`, if it has one. */
   readonly check?: Pick<Check<AgentFacts>, 'group' | 'claim' | 'detail'>
   /** Either the name of its own rule in deploy/alerts, or when the general rules for conditions fire. */
-  readonly alert?: string | { readonly severity: 'critical' | 'warning'; readonly afterMs: number }
+  readonly alert?: string | { readonly severity: 'critical' | 'warning'; readonly afterMs: number; readonly isOnlyArmed?: true }
   /** The status page asks for action now. */
   readonly isUrgent?: boolean
 }

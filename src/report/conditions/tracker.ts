@@ -50,7 +50,7 @@ export class ConditionTracker {
       const isDue = wait === 'fence' || (wait !== undefined && ageMs >= CALL_OPERATOR_AFTER_MS)
       const isUrgent = isDue || (type.isUrgent === true && severity !== 'info')
       const condition = { id: type.id, severity, subject, since: history.since, reason, next, isUrgent, ...(isDue && { wait }) }
-      setGauges(metrics, type, condition, ageMs)
+      setGauges(metrics, type, condition, isAlertDue(type, ageMs, known))
       if (isDue) this.#callOperator(known, condition, history)
       return condition
     }
@@ -76,12 +76,15 @@ export class ConditionTracker {
   }
 }
 
-function setGauges(metrics: Env['metrics'], { alert, summary }: ConditionType, condition: Condition, ageMs: number): void {
+const isAlertDue = ({ alert }: ConditionType, ageMs: number, { state }: AgentFacts): boolean =>
+  typeof alert === 'object' && ageMs >= alert.afterMs && !(alert.isOnlyArmed === true && state.brakes.isDryRun)
+
+function setGauges(metrics: Env['metrics'], { alert, summary }: ConditionType, condition: Condition, isDue: boolean): void {
   const { id, severity, next, wait } = condition
   const subject = condition.subject.join(',')
   metrics.condition.set({ id, severity, subject }, 1)
   if (wait !== undefined) metrics.operatorNeeded.set({ wait, next }, 1)
-  if (typeof alert === 'object' && severity !== 'info' && ageMs >= alert.afterMs)
+  if (typeof alert === 'object' && severity !== 'info' && isDue)
     metrics.conditionAlert.set({ id, severity: alert.severity, subject, summary, next }, 1)
 }
 

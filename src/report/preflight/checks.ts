@@ -8,7 +8,7 @@ import { isOfWholeRoom, type RoomProblem, unlistedDrivers } from '../room-loss/p
 import { type Cluster, type Nodes, roomsOf } from './cluster.ts'
 import { linstorChecks } from './linstor.ts'
 import { longhornChecks } from './longhorn.ts'
-import { neighbourChecks } from './neighbours.ts'
+import { neighbourChecks, withoutVms } from './neighbours.ts'
 import { piraeusChecks } from './piraeus.ts'
 
 const OLDEST_KERNEL = [5, 14] as const
@@ -81,19 +81,32 @@ function controlPlaneFindings({ problems }: Cluster): Findings {
   ]
 }
 
+const withoutRooms = ({ problems }: Cluster): string | false => problems.size === 0 && 'no node has a room label'
+
 export const preflightChecks: readonly Check<Cluster>[] = [
-  { id: 'ControlPlaneLost', group: 'rooms', claim: 'the control plane survives the loss of either room', findings: controlPlaneFindings },
+  {
+    id: 'ControlPlaneLost',
+    group: 'rooms',
+    claim: 'the control plane survives the loss of either room',
+    whyNotChecked: withoutRooms,
+    findings: controlPlaneFindings,
+  },
   ...nodeChecks,
   {
     id: 'NoCapacity',
     group: 'rooms',
     claim: 'each room has capacity for the workloads of the other',
+    whyNotChecked: withoutRooms,
     findings: warnOf('NoCapacity', 'VmPreempted'),
   },
   {
     id: 'VmUnprotected',
     group: 'rooms',
     claim: 'nothing in the spec of a VM keeps it from restarting',
+    whyNotChecked: (cluster) =>
+      withoutRooms(cluster) ||
+      withoutVms(cluster) ||
+      [...cluster.problems.values()].flat().find(({ code }) => code === 'VmsNotChecked')?.reason,
     findings: warnOf('VmsStayDown', 'VmsUnknown'),
   },
   {
@@ -107,6 +120,7 @@ export const preflightChecks: readonly Check<Cluster>[] = [
     id: 'DependencyInOneRoom',
     group: 'rooms',
     claim: 'no webhook, and no controller that tolerates a fence, runs in one room only',
+    whyNotChecked: withoutRooms,
     findings: warnOf('WebhookLost', 'Webhook', 'WebhooksNotRead', 'TolerantController'),
   },
   ...neighbourChecks,

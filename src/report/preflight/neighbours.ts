@@ -2,6 +2,7 @@
 import { deletingTemplate } from '../../domain/failover/executor/observation.ts'
 import { FENCED_TAINT_KEY, fullName, OUT_OF_SERVICE_TAINT_KEY } from '../../domain/failover/fence/names.ts'
 import { toleratesFence, toleratesTaint } from '../../domain/failover/fence/taints.ts'
+import { isLauncher } from '../../lib/kubernetes/pod.ts'
 import { at, listAt, mapAt, numberAt, textAt, texts } from '../../lib/kubernetes/reading.ts'
 import { nameOf } from '../../lib/kubernetes/resources.ts'
 import { asFinding, type Check, fail, type Findings, warn } from '../check.ts'
@@ -175,7 +176,8 @@ function medik8sFindings({ healthChecks, remediationTemplates = [], remediationC
 /** A pause can last as long as the restart of a switch. */
 const LONG_PAUSE_SECONDS = 300
 
-const launchers = ({ pods }: Cluster): readonly Pod[] => pods.filter(({ labels }) => labels['kubevirt.io'] === 'virt-launcher')
+const launchers = ({ pods }: Cluster): readonly Pod[] =>
+  pods.filter((pod) => isLauncher(pod) || pod.labels['kubevirt.io'] === 'virt-launcher')
 
 /** Missing fields have the defaults of Kubernetes. */
 const probeSeconds = (probe: unknown): number =>
@@ -275,7 +277,7 @@ function boundPods({ pods, roomLabel }: Cluster): Findings {
 
 const group = 'surroundings'
 
-const withoutVms = (cluster: Cluster) => launchers(cluster).length === 0 && 'no VM runs'
+export const withoutVms = (cluster: Cluster): string | false => launchers(cluster).length === 0 && 'no VM runs'
 
 export const neighbourChecks: readonly Check<Cluster>[] = [
   { id: 'OtherFencing', group, claim: 'nothing else fences nodes or deletes their pods by force', findings: deleters },

@@ -30,3 +30,37 @@ test('the installed statement about the control plane counts', async () => {
   expect(await findings('ControlPlaneLost', [])).toContain('state where it runs')
   expect(await findings('ControlPlaneLost', [], 'cluster: { controlPlane: { etcd: [a, b, outside], apiServers: [a, b] } }')).toBe('')
 })
+
+async function resultOf(id: string, client: KubeClient, roomLabel = ZONE) {
+  const settings = { roomLabel, stated: {}, hasTakeover: false }
+  const cluster = await readForPreflight({ ...client, get: async () => ({}) }, settings, async (path) => LINSTOR_ANSWERS[path] ?? [])
+  return runChecks(preflightChecks, cluster).find((result) => result.id === id)
+}
+
+test('if the third etcd member is no Node, the NO says how to state it', async () => {
+  const labels = { tier: 'control-plane', component: 'etcd' }
+  const members = ['a1', 'b1'].map((nodeName) => ({
+    kind: 'Pod',
+    metadata: { namespace: 'kube-system', name: `etcd-${nodeName}`, labels },
+    spec: { nodeName },
+  }))
+  expect((await resultOf('ControlPlaneLost', clientOf(members)))?.findings[0]).toMatchObject({
+    level: 'fail',
+    next: expect.stringContaining('--etcd-rooms'),
+  })
+})
+
+test.each(['ControlPlaneLost', 'NoCapacity', 'VmUnprotected', 'DependencyInOneRoom'])('%s is not checked without rooms', async (id) => {
+  expect((await resultOf(id, clientOf(vmOf('db')), 'no-such-label'))?.detail).toBe('not checked: no node has a room label')
+})
+
+test('VMs are not checked if none runs, or if their forecast fails', async () => {
+  const site = clientOf(vmOf('db', { spec: { volumes: [disk('data')] } }).concat(volumeOf('data')))
+  const watch = (): never => {
+    throw new Error('timeout')
+  }
+  const details = await Promise.all(
+    [site, clientOf([]), { ...site, watch }].map(async (one) => (await resultOf('VmUnprotected', one))?.detail),
+  )
+  expect(details).toEqual(['', 'not checked: no VM runs', 'not checked: the VMs could not be read: timeout'])
+})

@@ -16,7 +16,7 @@ import { paths } from '../../lib/kubernetes/resources.ts'
 import { persistentVolumeView, volumeAttachmentView } from '../../lib/kubernetes/volumes.ts'
 import { messageOf } from '../../lib/problem.ts'
 import type { ControlPlaneSettings } from '../room-loss/control-plane.ts'
-import type { RoomProblem } from '../room-loss/problems.ts'
+import { problem, type RoomProblem } from '../room-loss/problems.ts'
 import { clusterProblems, type Prediction, predictLoss, readSurvey, rehearsedFence, type Survey } from '../room-loss/survey.ts'
 import { ADD_ONS, type Cluster, type Nodes, type Pod, roomsOf } from './cluster.ts'
 import { readLinstor } from './read-linstor.ts'
@@ -69,10 +69,13 @@ export async function readForPreflight(client: KubeClient, settings: PreflightSe
   const problems = new Map<string, readonly RoomProblem[]>()
   for (const room of survey.rooms) {
     const lost = new Set([...nodes.rooms].flatMap(([node, its]) => (its === room ? node : [])))
+    const unread: RoomProblem[] = []
     const prediction = await predictLoss(survey, lost, new Set(), async () =>
-      forecastWithoutAgents(client, survey, lost, { ...settings, resources }).catch(() => undefined),
+      forecastWithoutAgents(client, survey, lost, { ...settings, resources }).catch(
+        (error: unknown) => void unread.push(problem('VmsNotChecked', [], messageOf(error))),
+      ),
     )
-    problems.set(room, clusterProblems(room, lost, survey, prediction))
+    problems.set(room, [...clusterProblems(room, lost, survey, prediction), ...unread])
   }
   return { ...nodes, ...addOns, ...volumes, pods, problems, piraeus, linstor }
 }

@@ -26,7 +26,10 @@ const stateIt = (key: Component): string =>
 const checkEach = ([first = '']: Names, resource: string): string =>
   `check each, as in: kubectl -n ${first.replace('/', ` get ${resource} `)}`
 
-export const DRY_RUN = say('roomfence is in dry run, and fences nothing', 'finish the installation: roomfence check names the next step')
+export const DRY_RUN = say(
+  'roomfence is in dry run, and fences nothing',
+  'finish the installation: the last lines of roomfence check name the next step',
+)
 
 export const WITHOUT_ROOMFENCE =
   'bring the lost nodes back, or recover their VMs as you would without roomfence. Do not arm roomfence during the outage'
@@ -140,6 +143,7 @@ const UNKNOWNS = {
 
 /** Agents have no right to read these. They change no verdict. */
 const UNCHECKED = {
+  VmsNotChecked: (_: Names, error: string) => say(`the VMs could not be read: ${error}`, 'check again with the right to list them'),
   SecretsNotChecked: (names: Names) => say(`whether these Secrets exist: ${firstNames(names)}`, checkEach(names, 'secret')),
   WatchdogsNotChecked: ([node]: Names) =>
     say(

@@ -19,6 +19,10 @@ function resetDelay(state: State): string {
 
 const untilArmed = ({ state }: AgentFacts): string | false => state.brakes.isDryRun && 'only arming shows that'
 
+const withoutWatchdog = (facts: AgentFacts): string | false => untilArmed(facts) || (!facts.isArmed && 'no watchdog is open')
+
+const withoutHost = ({ host }: AgentFacts): string | false => host === undefined && 'this agent does not contain pods by cgroups'
+
 function watchdogFindings({ isArmed, state, configured, watchdog: { problem } }: AgentFacts): Findings {
   const effect = 'so after a fence, its VMs wait until it is known to have stopped'
   const next = 'ls /sys/class/watchdog; then watchdog in the configuration; in a virtual machine also watchdog.inGuest'
@@ -82,14 +86,14 @@ export const nodeConditions: readonly ConditionType[] = [
     id: 'WatchdogTooShort',
     summary: 'has a watchdog timeout that is too short',
     check: { group: 'this node', claim: 'the watchdog leaves a slow agent enough time' },
-    whyNotChecked: untilArmed,
+    whyNotChecked: withoutWatchdog,
     findings: ({ watchdog: { tooShort } }) => tooShort !== undefined && warn(tooShort, 'watchdog.timeoutSeconds: 5'),
   },
   {
     id: 'WatchdogNoWayOut',
     summary: 'has a watchdog that cannot be closed',
     check: { group: 'this node', claim: 'the watchdog can be closed when the agent ends' },
-    whyNotChecked: untilArmed,
+    whyNotChecked: withoutWatchdog,
     findings: ({ watchdog: { mayDisarm } }) =>
       !mayDisarm &&
       warn(
@@ -115,7 +119,7 @@ export const nodeConditions: readonly ConditionType[] = [
     id: 'WatchdogMayStop',
     summary: 'can stop together with its watchdog',
     check: { group: 'this node', claim: 'the watchdog cannot stop with the host' },
-    whyNotChecked: untilArmed,
+    whyNotChecked: (known) => withoutWatchdog(known) || withoutHost(known),
     findings: ({ host, watchdog }) => [
       host?.maySleep === true &&
         warn(
@@ -135,7 +139,7 @@ export const nodeConditions: readonly ConditionType[] = [
       claim: 'the boot guard is installed',
       detail: ({ host }) => `it ${host?.bootGuard === 'ran' ? 'ran' : 'has not run'} in this boot`,
     },
-    whyNotChecked: (known) => untilArmed(known) || (known.host === undefined && 'this agent does not contain pods by cgroups'),
+    whyNotChecked: (known) => untilArmed(known) || withoutHost(known),
     findings: ({ host }) =>
       host?.bootGuard === 'absent' &&
       warn(

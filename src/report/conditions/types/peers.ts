@@ -56,6 +56,8 @@ export const peerConditions: readonly ConditionType[] = [
     id: 'LargePacketsLost',
     summary: 'loses large packets on a path',
     check: { group: 'other nodes', claim: 'packets of 1200 bytes go there and back on every path' },
+    whyNotChecked: ({ state, nowMs }) =>
+      nowMs - state.process.startedAtMs <= LARGE_PACKETS_LOST_MS && 'the agent has not run for long enough to measure that',
     findings: largePacketFindings,
   },
   {
@@ -74,6 +76,7 @@ export const peerConditions: readonly ConditionType[] = [
     id: 'ClockRateDiffers',
     summary: 'has a peer whose clock runs at another speed',
     check: { group: 'other nodes', claim: 'all clocks run at the same speed' },
+    whyNotChecked: ({ clockRates }) => clockRates.size === 0 && 'no clock has been measured yet',
     findings: clockFindings,
   },
   {

@@ -8,7 +8,7 @@ import { fail, type Findings, warn } from '../../check.ts'
 import type { RoomLoss } from '../../room-loss/assess.ts'
 import { DRY_RUN, unlistedDrivers } from '../../room-loss/problems.ts'
 import { asRehearsed, protectionIn } from '../../room-loss/vms.ts'
-import { roomLosses } from '../agent-facts.ts'
+import { type AgentFacts, roomLosses, vmProtection } from '../agent-facts.ts'
 import type { ConditionType } from '../condition.ts'
 import { siteOf } from '../site.ts'
 import { plural } from '../vm-lines.ts'
@@ -35,6 +35,7 @@ export const roomConditions: readonly ConditionType[] = [
     id: 'NodeUnguarded',
     summary: 'runs VMs and is not a member',
     check: { group: 'rooms', claim: 'every node that runs VMs is a member' },
+    whyNotChecked: ({ count }) => count === undefined && 'the pods have not been counted yet',
     alert: 'RoomfenceNodeUnguarded',
     findings: ({ count: { unguarded = [] } = {} }) =>
       unguarded.length > 0 && {
@@ -90,6 +91,14 @@ function downFindings({ vms, counts }: Losses): Findings {
   })
 }
 
+function whyVmsAreUnchecked(known: AgentFacts): string | false {
+  if (known.state.brakes.isDryRun) return 'roomfence status forecasts it for the armed site'
+  const rooms = vmProtection(known)?.rooms ?? []
+  if (rooms.some(({ counts }) => counts.unknown + counts.unprotected > 0))
+    return 'roomfence status names the VMs whose restart is uncertain'
+  return rooms.every(({ counts }) => counts.protected === 0) && 'no VM that should restart was found'
+}
+
 export const vmConditions: readonly ConditionType[] = [
   {
     id: 'VmDown',
@@ -106,7 +115,7 @@ export const vmConditions: readonly ConditionType[] = [
     check: { group: 'rooms', claim: 'every VM would restart if its room were lost' },
     // Without a count, RoomNotSurvivable warns.
     isInUse: ({ count }) => count?.protection !== undefined,
-    whyNotChecked: ({ state }) => state.brakes.isDryRun && 'roomfence status forecasts it for the armed site',
+    whyNotChecked: whyVmsAreUnchecked,
     alert: 'RoomfenceVmUnprotected',
     findings: (known) =>
       (protectionIn(known.count?.protection, asRehearsed(roomLosses(known)))?.rooms ?? []).flatMap(({ room, counts: { unprotected } }) => {

@@ -12,6 +12,10 @@ const ARRAY_PAGE = 'docs/integrations/storage-hooks.md, "Arrays with Metro volum
 
 const withoutVolumes = ({ storage }: AgentFacts): string | false => storage.volumes.length === 0 && 'this node has no DRBD volume'
 
+/** In dry run, a missing option is no finding, because the installation sets it later. It must not get a tick either. */
+const untilArmed = ({ state, storage }: AgentFacts, missingOn: (volume: Volume) => readonly string[]): string | false =>
+  state.brakes.isDryRun && storage.volumes.some((volume) => missingOn(volume).length > 0) && 'that step comes after arming'
+
 /** DRBD has that option since 9.3. */
 const whyResyncOptionIsUnknown = ({ storage: { version = '', volumes } }: AgentFacts): string | false =>
   !/^(8|9\.[0-2])\./.test(version) &&
@@ -43,6 +47,7 @@ export const storageConditions: readonly ConditionType[] = [
     id: 'DrbdUnreadable',
     summary: 'cannot read the state of DRBD',
     check: { group: 'storage', claim: 'DRBD answers' },
+    whyNotChecked: ({ storage }) => storage.version === undefined && storage.volumes.length === 0 && 'DRBD is not loaded',
     findings: ({ storage: { problem } }) =>
       typeof problem === 'string' &&
       fail(`cannot read the state of DRBD: ${problem}`, "read the agent's log and the kernel's log on this node"),
@@ -140,7 +145,7 @@ export const storageConditions: readonly ConditionType[] = [
     id: 'FreezeModeMissing',
     summary: 'has volumes without freeze mode',
     check: { group: 'storage', claim: 'every volume here has freeze mode', detail: (known) => costOfWatchdog(known) },
-    whyNotChecked: withoutVolumes,
+    whyNotChecked: (facts) => withoutVolumes(facts) || untilArmed(facts, ({ reasons }) => reasons),
     alert: 'RoomfenceFreezeModeMissing',
     findings: ({ state, storage: { volumes } }) =>
       byText(volumes, ({ reasons }) => (reasons.length === 0 ? [] : [`no freeze mode: ${reasons.join('; ')}`])).map((text) =>
@@ -155,7 +160,8 @@ export const storageConditions: readonly ConditionType[] = [
     summary: 'has a DRBD peer outside both rooms',
     check: { group: 'storage', claim: 'every DRBD peer is in one of the rooms' },
     whyNotChecked: withoutVolumes,
-    alert: { severity: 'warning', afterMs: 600_000 },
+    // In dry run, roomfence stops no VM, and the tie-breaker must stay.
+    alert: { severity: 'warning', afterMs: 600_000, isOnlyArmed: true },
     findings: ({ storage: { volumes } }) =>
       [
         ...Map.groupBy(
@@ -175,7 +181,7 @@ export const storageConditions: readonly ConditionType[] = [
     id: 'VolumeNotice',
     summary: 'has volumes that are waiting or have unusual settings',
     check: { group: 'storage', claim: 'every volume here has the recommended DRBD options' },
-    whyNotChecked: (facts) => withoutVolumes(facts) || whyResyncOptionIsUnknown(facts),
+    whyNotChecked: (facts) => withoutVolumes(facts) || untilArmed(facts, ({ warnings }) => warnings) || whyResyncOptionIsUnknown(facts),
     findings: ({ state, storage: { volumes } }) => [
       // In dry run, every volume in freeze mode has a notice that needs no action.
       ...byText(volumes, ({ warnings }) => warnings).map((text) =>

@@ -23,6 +23,8 @@ export const surroundingConditions: readonly ConditionType[] = [
     id: 'WitnessBehindRoom',
     summary: 'may reach the witness only through the other room',
     check: { group: 'surroundings', claim: 'each room reaches the witness without passing through another room' },
+    whyNotChecked: ({ state, nowMs }) =>
+      witnessState(state, nowMs) === 'none' ? 'there is no witness' : 'only an outage shows that, so run tracepath from each room',
     findings: ({ witnessLostWith: lost, nowMs }) =>
       lost &&
       warn(
@@ -43,6 +45,7 @@ export const surroundingConditions: readonly ConditionType[] = [
     id: 'RightsMissing',
     summary: 'lacks API permissions',
     check: { group: 'surroundings', claim: 'the agents have the rights that they use' },
+    whyNotChecked: ({ lackingRights }) => lackingRights === undefined && 'no API server was asked',
     findings: ({ lackingRights = [] }) => {
       const required = lackingRights.filter((right) => right !== VOLUME_RELEASE_RIGHT)
       return [
