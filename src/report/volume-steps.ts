@@ -9,7 +9,7 @@ export interface Progress {
 
 /**
  * - `current`: it has every acknowledged write.
- * - `unproven`: DRBD calls it UpToDate, but a lost node may have later writes.
+ * - `unproven`: DRBD calls it UpToDate, but a node that it does not reach may have later writes.
  * - `suspect`: it may lack writes that DRBD does not know of.
  * - `behind`: DRBD knows that it lacks writes, and no resync runs.
  * - `unknown`: its node does not report.

@@ -5,7 +5,7 @@ import type { AgentFacts } from './conditions/agent-facts.ts'
 import { type Progress, type Replica, type ReplicaVerdict, stepFor } from './volume-steps.ts'
 
 export interface Volume {
-  /** `namespace/name`. Empty if no running VM is known to use the volume. */
+  /** `namespace/name`. Empty if no VM is known to use the volume. */
   readonly vm: string
   /** `namespace/name`. Empty if this agent does not know it. */
   readonly claim: string
@@ -34,6 +34,14 @@ export interface Resync {
   readonly volumes: readonly (Progress & Pick<Volume, 'vm' | 'resource'> & { readonly node: string })[]
 }
 
+/** What an API server says when an operator asks. The agents keep only the instances, so this adds the VMs that are off. */
+export interface Definitions {
+  /** The claims in each VM's template, by `namespace/name` of the VM. */
+  readonly vms: ReadonlyMap<string, { readonly namespace: string; readonly claims: readonly string[] }>
+  /** The resource of each claim. */
+  readonly resources: ReadonlyMap<string, string>
+}
+
 type Facts = Pick<AgentFacts, 'state' | 'inventory' | 'reported'>
 type Ends = readonly { readonly node: string; readonly entry: StorageEntry }[]
 
@@ -42,7 +50,12 @@ const MAX_LISTED = 20
 const endsOf = ({ state, reported }: Facts): Ends =>
   (state.durable.membership?.members ?? []).flatMap(({ node }) => (reported?.(node) ?? []).map((entry) => ({ node, entry })))
 
-function verdictOf(own: readonly StorageEntry[], ofPeers: readonly StorageEntry[]): ReplicaVerdict {
+/** @param mayWriteAlone whether a peer may be writing its own replica without this one */
+function verdictOf(
+  own: readonly StorageEntry[],
+  ofPeers: readonly StorageEntry[],
+  mayWriteAlone: (peer: string) => boolean,
+): ReplicaVerdict {
   const [entry] = own
   if (!entry) return ofPeers.every(({ verdict }) => verdict?.isPeerClient === true) ? 'diskless' : 'unknown'
   const isAccused = ofPeers.some(({ isPeerSkipped, repair }) => isPeerSkipped === true || repair?.accusation !== undefined)
@@ -50,22 +63,29 @@ function verdictOf(own: readonly StorageEntry[], ofPeers: readonly StorageEntry[
   if (entry.isDetached === true) return 'failed'
   if (own.some(({ resync }) => resync !== undefined)) return 'resyncing'
   if (own.some(({ repair }) => repair?.suspicion !== undefined) || isAccused) return 'suspect'
-  if (isCurrentReplica(entry)) return 'current'
+  // An agent judges the writes of a lost peer only after its fence. Until then, only freeze mode rules them out.
+  const mayLackWrites = own.some(
+    ({ peer, isConnected, verdict }) => !isConnected && verdict?.survivesLoss === false && !verdict.isPeerClient && mayWriteAlone(peer),
+  )
+  if (isCurrentReplica(entry)) return mayLackWrites ? 'unproven' : 'current'
   return entry.isOwnUpToDate ? 'unproven' : 'behind'
 }
 
 /** A node that does not report is still named by its peers. */
 function replicasOf(ends: Ends, { state }: Facts): readonly Replica[] {
   const peers = ends.flatMap(({ entry }) => (entry.peer === '' || entry.verdict?.isPeerRemoved === true ? [] : [entry.peer]))
+  const memberOf = (node: string) => state.durable.membership?.members.find((one) => one.node === node)
+  const mayWriteAlone = (peer: string): boolean =>
+    memberOf(peer)?.standing !== 'fenced' && ends.every(({ node, entry }) => node !== peer || entry.isPrimary)
   return [...new Set([...ends.map(({ node }) => node), ...peers])].toSorted().map((node) => {
     const own = ends.flatMap((end) => (end.node === node ? [end.entry] : []))
     const ofPeers = ends.flatMap(({ entry }) => (entry.peer === node ? [entry] : []))
-    const member = state.durable.membership?.members.find((one) => one.node === node)
+    const member = memberOf(node)
     const resync = own.find((entry) => entry.resync !== undefined)?.resync
     return {
       node,
       room: member?.room ?? '',
-      verdict: verdictOf(own, ofPeers),
+      verdict: verdictOf(own, ofPeers, mayWriteAlone),
       isFenced: member?.standing === 'fenced',
       isWriter: own.some(({ isPrimary }) => isPrimary),
       isFrozen: own.some(({ isPrimary, isFrozen }) => isPrimary && isFrozen),
@@ -77,10 +97,12 @@ function replicasOf(ends: Ends, { state }: Facts): readonly Replica[] {
 
 type Use = Pick<Volume, 'vm' | 'claim' | 'resource'>
 
-/** Each claim of each instance. */
-const usesOf = ({ inventory }: Facts): readonly Use[] =>
-  [...(inventory?.instances ?? [])].flatMap(([vm, { namespace, claims }]) =>
-    claims.map((name) => ({ vm, claim: `${namespace}/${name}`, resource: inventory?.resources.get(`${namespace}/${name}`) ?? '' })),
+/** Each claim of each VM. An instance takes the place of its template. */
+const usesOf = ({ inventory }: Facts, defined?: Definitions): readonly Use[] =>
+  [...new Map([...(defined?.vms ?? []), ...(inventory?.instances ?? [])])].flatMap(([vm, { namespace, claims }]) =>
+    claims
+      .map((name) => `${namespace}/${name}`)
+      .map((claim) => ({ vm, claim, resource: (defined ?? inventory)?.resources.get(claim) ?? '' })),
   )
 
 /** A node's resyncs share its disks and its link, so their rates add up. The node that needs longest decides. */
@@ -110,12 +132,12 @@ export function resyncOf(facts: Facts): Resync | undefined {
   }
 }
 
-export function volumesOf(facts: Facts): SiteVolumes {
+export function volumesOf(facts: Facts, defined?: Definitions): SiteVolumes {
   const { state, inventory } = facts
   const byResource = Map.groupBy(endsOf(facts), ({ entry }) => entry.resource)
-  const used = usesOf(facts)
+  const used = usesOf(facts, defined)
   const inUse = new Set(used.map(({ resource }) => resource))
-  const claims = new Map([...(inventory?.resources ?? [])].map(([claim, resource]) => [resource, claim]))
+  const claims = new Map([...((defined ?? inventory)?.resources ?? [])].map(([claim, resource]) => [resource, claim]))
   const others = [...byResource.keys()].flatMap((resource) =>
     inUse.has(resource) ? [] : [{ vm: '', claim: claims.get(resource) ?? '', resource }],
   )

@@ -31,7 +31,7 @@ import { exitInOrder } from './lifecycle.ts'
 import { TICK_MS } from './loop.ts'
 import { NodeLookups } from './peers/node-lookups.ts'
 import { announceExit } from './presence.ts'
-import { FenceReader, placedVms, planReturn } from './queries/cluster-reads.ts'
+import { FenceReader, placedVms, planReturn, readDefinitions } from './queries/cluster-reads.ts'
 import { readinessOf } from './queries/status.ts'
 import { httpStatus } from './queries/public-status.ts'
 import { Reporter } from './reporter.ts'
@@ -188,7 +188,8 @@ class AgentProcess {
     return {
       '/status': async () => Promise.all([coordinator.rejoining.readReplies(), report.refresh()]).then(() => reporter.status()),
       '/check': async () => report.refresh().then(() => reporter.check()),
-      '/volumes': async () => report.refresh().then(() => volumesOf(reporter.facts())),
+      '/volumes': async () =>
+        Promise.all([readDefinitions(env), report.refresh()]).then(([defined]) => volumesOf(reporter.facts(), defined)),
       '/watchdog-test': () => guard.watchdog.tested(),
       '/events': async () => logFile.read(),
       '/fences': new FenceReader({ client, nowMs, signal }).read,

@@ -93,3 +93,21 @@ test('the estimate is that of the slowest node, whose paused resyncs wait for it
   expect(resyncOf(factsOf({ b1, b2: [target(50, undefined, 'pvc-3')] }))).not.toHaveProperty('seconds')
   expect(resyncOf(factsOf({ b1: [end('a1')] }))).toBeUndefined()
 })
+
+test('a VM that is off is found by its name, and an instance takes the place of its template', () => {
+  const facts = factsOf({ a1: [end('b1'), end('b1', { resource: 'pvc-9' })] })
+  const vms = new Map(['db', 'archive'].map((name) => [`shop/${name}`, { namespace: 'shop', claims: ['new'] }]))
+  const site = volumesOf(facts, { vms, resources: new Map([...facts.inventory.resources, ['shop/new', 'pvc-9']]) })
+  expect(['archive', 'db'].map((name) => selected(site, name).volumes.map(({ resource }) => resource))).toEqual([['pvc-9'], ['', 'pvc-1']])
+})
+
+test.each([
+  ['unproven', 'is silent', false, undefined],
+  ['unproven', 'writes', false, { isPrimary: true }],
+  ['current', 'does not write', false, {}],
+  ['current', 'is silent in freeze mode', true, undefined],
+])('a replica is %s if its disconnected peer %s', (expected, _, survivesLoss, peer) => {
+  const a1 = [end('b1', { ...LOST, verdict: { isCurrent: true, survivesLoss, isPeerClient: false } })]
+  const site = volumesOf(factsOf({ a1, ...(peer && { b1: [end('a1', { ...LOST, ...peer })] }) }))
+  expect(selected(site, 'pvc-1').volumes[0]?.replicas[0]).toMatchObject({ node: 'a1', verdict: expected })
+})

@@ -40,7 +40,7 @@ export function volumesText({ node, names, volumes, resync }: SiteVolumes, name 
   const none =
     name === ''
       ? `${node} knows no DRBD volume and no VM with a claim.`
-      : `${node} knows no running VM, claim or DRBD resource named ${name}. For a VM that is off, name one of its claims. To list all: roomfence volumes`
+      : `${node} knows no VM, claim or DRBD resource named ${name}. ${names === 'current' ? '' : 'For a VM that is off, name one of its claims. '}To list all: roomfence volumes`
   const table = inColumns([['VM', 'CLAIM', 'RESOURCE', 'NODE', 'ROOM', 'REPLICA', 'DETAIL'], ...volumes.flatMap(rowsOf)])
   const paragraphs = [
     NAMES[names],

@@ -1,6 +1,7 @@
 /** The queries that only read the cluster. Adapter shell. */
 import type { State } from '../../../consensus/protocol/state.ts'
 import type { Env } from '../../../domain/env.ts'
+import { templateSpec } from '../../../domain/failover/capacity/next-start.ts'
 import { type RbacRule, rbacRules, volumeReleaseRule } from '../../../domain/failover/executor/rbac.ts'
 import { readFences } from '../../../domain/failover/fence/fence-object.ts'
 import type { Fence } from '../../../domain/failover/fence/fence.ts'
@@ -8,12 +9,15 @@ import { fullName } from '../../../domain/failover/fence/names.ts'
 import { readInstances, readSite } from '../../../domain/migration/cluster.ts'
 import { type Homecoming, planHomecoming, withReplicas } from '../../../domain/migration/home.ts'
 import { isAllowed, type KubeClient } from '../../../lib/kubernetes/client.ts'
+import { fullNameOf, namespaceOf, paths } from '../../../lib/kubernetes/resources.ts'
 import { messageOf } from '../../../lib/problem.ts'
 import { realClock } from '../../../lib/time/clock.ts'
 import { CachedRead } from '../../../lib/time/poll.ts'
 import type { AgentFacts } from '../../../report/conditions/agent-facts.ts'
 import { mayBeInQuarantine } from '../../../report/conditions/quarantine.ts'
 import { unsoundReplicas } from '../../../report/unsound-replicas.ts'
+import type { Definitions } from '../../../report/volumes.ts'
+import { resourcesByClaim } from '../report/vm-watch.ts'
 
 // Reads the Fences for the status page, newest first.
 
@@ -114,4 +118,22 @@ export async function placedVms(client: KubeClient, state: State, signal: AbortS
   return inService.flatMap(({ node, room }) =>
     instances.filter((one) => one.nodeName === node || one.nextNode === node).map((one) => ({ vm: fullName(one), node, room })),
   )
+}
+
+// The VMs that are defined, for `roomfence volumes`.
+
+const DEFINITIONS_PAGE = 250
+
+/** Undefined if no API server answers. The agent then shows what it has kept. */
+export async function readDefinitions({ client, cluster, state, signal }: Env): Promise<Definitions | undefined> {
+  if (!state().process.isApiReachable) return undefined
+  const call = { signal, limit: DEFINITIONS_PAGE, timeoutMs: PLACED_TIMEOUT_MS }
+  const project = (vm: unknown) =>
+    [fullNameOf(vm), { namespace: namespaceOf(vm), claims: templateSpec(vm).disks.map(({ claim }) => claim) }] as const
+  try {
+    const [vms, volumes] = await Promise.all([client.list(paths.virtualMachines, { ...call, project }), cluster.volumes.list(call)])
+    return { vms: new Map(vms.items), resources: resourcesByClaim(volumes) }
+  } catch {
+    return undefined
+  }
 }

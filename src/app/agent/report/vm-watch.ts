@@ -9,7 +9,7 @@ import type { VmInventory } from '../../../domain/failover/outcome/vm-outcome.ts
 import { kindOf } from '../../../domain/failover/plan/record.ts'
 import type { Subscription } from '../../../lib/kubernetes/cache.ts'
 import type { VirtualMachineInstanceView } from '../../../lib/kubernetes/kubevirt.ts'
-import { resourceOfHandle } from '../../../lib/kubernetes/volumes.ts'
+import { type PersistentVolumeView, resourceOfHandle } from '../../../lib/kubernetes/volumes.ts'
 import { Poll } from '../../../lib/time/poll.ts'
 
 /** Long enough for a fence that waits for an operator or for an API server. */
@@ -18,6 +18,9 @@ const MAX_STOPPED = 5_000
 const VOLUMES_MIN_INTERVAL_MS = 30_000
 const VOLUMES_PAGE = 250
 const RELIST_MIN_INTERVAL_MS = 5_000
+
+export const resourcesByClaim = (volumes: readonly PersistentVolumeView[]): ReadonlyMap<string, string> =>
+  new Map(volumes.flatMap(({ claim, handle }) => (claim ? [[fullName(claim), resourceOfHandle(handle)]] : [])))
 
 export class VmWatch {
   readonly #env: Env
@@ -107,7 +110,7 @@ export class VmWatch {
     const { cluster, signal } = this.#env
     const version = this.#version
     const volumes = await cluster.volumes.list({ limit: VOLUMES_PAGE, signal })
-    this.#resources = new Map(volumes.flatMap(({ claim, handle }) => (claim ? [[fullName(claim), resourceOfHandle(handle)]] : [])))
+    this.#resources = resourcesByClaim(volumes)
     // Only an instance that changed during the read can have a volume that another read would find.
     this.#isVolumeMissing = version !== this.#version && [...this.#instances.values()].some((instance) => this.#lacksVolume(instance))
   }
