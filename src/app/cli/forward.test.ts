@@ -49,5 +49,10 @@ test('a command runs through the plugin with its exit code, but a command for on
     spawnSync(process.execPath, [join(import.meta.dirname, 'main.ts'), ...words], { encoding: 'utf8', env: { PATH: folder, ...more } })
   const words = ['use-replica', '--all', '--context', 'west']
   expect(run(words, { ROOMFENCE_NODE: 'b1' })).toMatchObject({ status: 3, stdout: 'b1: use-replica --all --context west\n' })
+  expect(run(['drbdsetup', 'status', '--json'], { ROOMFENCE_NODE: 'b1' }).stdout).toBe('b1: drbdsetup status --json\n')
+  expect(run(['drbdadm', 'status', '--all'], { PATH: '' })).toMatchObject({
+    status: 2,
+    stderr: expect.stringContaining('Where the tools are') as string,
+  })
   expect(run(words)).toMatchObject({ status: 2, stdout: '', stderr: expect.stringContaining('ROOMFENCE_NODE=NAME') as string })
 })

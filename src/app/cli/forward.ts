@@ -28,7 +28,11 @@ export function routeOf(program: Command, argv: readonly string[]): Route {
   const [name = ''] = words
   const command = program.commands.find((one) => [one.name(), ...one.aliases()].includes(name))
   const needsAgent = command?.options.some(({ long }) => long === '--config') === true && !WITHOUT_AGENT.includes(name)
-  if (!needsAgent || LOCAL_FORMS.test(words.join(' ')) || words.some((word) => /^(?:-h|--help|--config(?:=.*)?)$/.test(word)))
+  if (
+    !(needsAgent || command?.name() === 'drbdadm') ||
+    LOCAL_FORMS.test(words.join(' ')) ||
+    words.some((word) => /^(?:-h|--help|--config(?:=.*)?)$/.test(word))
+  )
     return 'local'
   return ON_ONE_NODE.includes(name) || (name === 'drill' && words.includes('--for-real')) ? 'named-agent' : 'any-agent'
 }

@@ -257,6 +257,20 @@ program
     process.exit(await testWatchdog(config, by).catch((error: unknown) => fail(error, NOT_ASKED)))
   })
 
+// On a workstation, the kubectl plugin has run it already (forward.ts).
+program
+  .command('drbdadm')
+  .alias('drbdsetup')
+  .description("run DRBD's tool in the LINSTOR satellite of the node that ROOMFENCE_NODE names, from a workstation")
+  .argument('[arguments...]', 'for example: status pvc-1')
+  .allowUnknownOption()
+  .action(() =>
+    fail(
+      'this needs the kubectl plugin of this version on a workstation. On a node: docs/drbd-repairs.md, "Where the tools are"',
+      NOT_ASKED,
+    ),
+  )
+
 addPowerTest(program)
 addTrials(program)
 groupCommands(program)

@@ -165,6 +165,7 @@ function writeCommands(controls: Controls): void {
 node=\${ROOMFENCE_NODE:-$(cat ${answeringFile(controls)})}
 # On a workstation, the Kubernetes user's name is added in the same way.
 case "$* " in
+  drbdadm* | drbdsetup*) echo "The demo has no LINSTOR satellites, so $1 cannot run. Use: roomfence volumes" >&2; exit 2 ;;
   *' --by '* | *' --by='*) ;;
   confirm-* | unfence* | suspend* | resume* | raise-* | maintenance* | end-* | use-* | release-* | drill*--for-real*) set -- "$@" --by admin ;;
 esac
