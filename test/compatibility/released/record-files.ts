@@ -11,7 +11,7 @@ import { paths } from '../../../src/lib/kubernetes/resources.ts'
 import { until } from '../../support/timing.ts'
 
 const FAILOVER_TIMEOUT_MS = 180_000
-const SHIPPED = ['[0-9]*.yaml', 'crds/*', 'init/*', 'alerts/*', 'witness/witness.yaml', 'chart/values.yaml']
+const SHIPPED = ['[0-9]*.yaml', 'crds/*', 'init/*', 'alerts/*', 'witness/witness.yaml', 'chart/values.yaml', 'kubectl-roomfence']
 const STATE_FOLDERS = { a1: 'a1/agent', b1: 'b1/agent', witness: 'witness' }
 
 const mainOf = (checkout: string): string => join(checkout, 'src/app/cli/main.ts')

@@ -35,5 +35,10 @@ test('a volume that allows two Primaries is reported with a next step', () => {
 })
 
 test('the transport of a connection is read, because nftables cannot block RDMA', () => {
-  expect(['rdma', 'tcp', ''].map((transport) => shownWith({ transport })?.connections[0]?.isRdma)).toEqual([true, undefined, undefined])
+  expect(['rdma', 'rdma2', 'tcp', ''].map((transport) => shownWith({ transport })?.connections[0]?.isRdma)).toEqual([
+    true,
+    true,
+    undefined,
+    undefined,
+  ])
 })
