@@ -52,6 +52,8 @@ let page: Page
 const addresses = new Map<string, string>()
 /** Shows those pages one after the other. */
 let otherPage: Page
+/** The name of the first incident. Other changes of the membership take epochs too, so its number varies. */
+let firstLoss = ''
 
 beforeAll(async () => {
   process.env['NODE_COMPILE_CACHE'] = compileCache
@@ -257,6 +259,7 @@ test('a normal failover calls no operator, and mentions no epoch, permit or proo
   const timer = setInterval(() => void read().catch(() => {}), 2_000)
   await loseRoom(controls, B).finally(() => clearInterval(timer))
   await expectEverywhere('failover', { ...FAILED_OVER, nodes: inA() })
+  firstLoss = (await surfacesOf('a1')).status.overview.incidents[0]?.id ?? ''
   if (screenshots) writeFileSync(join(screenshots, 'during-failover.txt'), [...texts].join('\n'))
   expect([...texts].join()).toContain('Nothing to do.')
   expect([...texts].join()).not.toMatch(/OPERATOR IS NEEDED|epoch|permit|proof|proves|confirm-dead|[^-]room room-/)
@@ -272,7 +275,9 @@ test('a real drill ends with every VM of the room, and with PASSED', async () =>
   const text = lines.join('\n')
   if (screenshots) writeFileSync(join(screenshots, 'drill.txt'), text)
   expect([exitCode, lines.at(-1)], text).toEqual([0, expect.stringMatching(/^PASSED/)])
-  expect(text).toMatch(/first restart ordered about \d+ s[^]*By the times of fence-1, VMs run again after \d+ to \d+ s/)
+  expect(/first restart ordered about \d+ s[^]*By the times of (\S+), VMs run again after \d+ to \d+ s/.exec(text)?.[1], text).toBe(
+    firstLoss,
+  )
   for (const { name } of lost) expect(text).toMatch(new RegExp(`^vms/${name} +(?:runs +\\d+ s|off)`, 'm'))
   await untilReturned(controls, inA())
   await expectEverywhere('after-drill', HEALTHY)
@@ -399,7 +404,7 @@ test("the dashboard's tables name the VM that is down, and its fence", async () 
   expect(down).toMatchObject([{ VM: `${DEMO_NAMESPACE}/${PINNED}`, State: 'down', Reason: 'Unschedulable' }])
   const fences = await rowsOf('Fences')
   expect(fences.filter((row) => row['VMs down'] === 1)).toMatchObject([{ Fence: down[0]?.['Fence'], 'Room or nodes': B, Cause: 'loss' }])
-  expect(fences.filter((row) => row['Fence'] === 'fence-1')).toMatchObject([{ 'VMs down': 0, 'Un-fenced': expect.any(Number) }])
+  expect(fences.filter((row) => row['Fence'] === firstLoss)).toMatchObject([{ 'VMs down': 0, 'Un-fenced': expect.any(Number) }])
 })
 
 test("the dashboard's timeline has each node's states in order, also for two clusters", async () => {
@@ -426,9 +431,9 @@ test('a viewer gets the same incidents as an operator, the report and the page',
     const { vms } = JSON.parse((await runCommand(demo, 'a2', ['explain', '-o', 'json', ...words])).lines.join('')).incident as Incident
     return vms.map(({ name, state, newNode, runningAt }) => ({ name, state, newNode, runningAt }))
   }
-  for (const name of [[], ['fence-1']])
+  for (const name of [[], [firstLoss]])
     await vi.waitFor(async () => expect(await vmsOf(...name, ...published)).toEqual(await vmsOf(...name)), SOON)
-  expect((await runCommand(demo, 'a2', ['explain', 'fence-1', '--html', ...published])).lines.join()).toContain('<h1>Recovered</h1>')
+  expect((await runCommand(demo, 'a2', ['explain', firstLoss, '--html', ...published])).lines.join()).toContain('<h1>Recovered</h1>')
   const { link, end } = await linkOf(demo.options.program, directory, 'a1', published)
   onTestFinished(end)
   await expectPage(link, ({ word, source }) => expect([word, source]).toEqual(['No', expect.stringContaining('published at')]))
