@@ -25,6 +25,7 @@ import {
   retainedStatement,
 } from './directed-schedules.ts'
 import { datastoreMutations } from './datastore-mutations.ts'
+import { guardMutations } from './guard-mutations.ts'
 import { runtimeMutations } from './runtime-mutations.ts'
 import { lostWithItsApi } from './datastore-schedules.ts'
 import { shutdownAborted, shutdownStuck } from './consent-schedules.ts'
@@ -62,6 +63,7 @@ export const directed: readonly DirectedMutation[] = [
   ...arrayMutations,
   ...datastoreMutations,
   ...runtimeMutations,
+  ...guardMutations,
   ...regressionMutations,
   ...rareMutations,
   {

@@ -49,6 +49,12 @@ export const scenarioMutations: readonly ScenarioMutation[] = [
     isFreezeMode: true,
   },
   {
+    name: 'the guard does not pause the pod of a thawed volume',
+    edits: [edit('domain/containment/pods.ts#Pods.pauseVolumeUsers', 'pauseAll(this.#control, users)', 'pauseAll(this.#control, [])')],
+    scenario: 'snapshot-ends-after-a-link-cut',
+    isFreezeMode: true,
+  },
+  {
     name: 'a pause for a snapshot ends with the snapshot',
     edits: [edit('domain/drbd/volume/frozen-writers.ts#frozenWriter', '|| !suspended.fencing', '')],
     scenario: 'snapshot-while-the-storage-path-is-cut',

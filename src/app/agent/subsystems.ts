@@ -27,6 +27,7 @@ import { PROCESS_ZERO_MS, realClock } from '../../lib/time/clock.ts'
 import { Agent, type Journal } from './agent.ts'
 import type { AgentContext } from './context.ts'
 import { guardOnHost, PodGuard } from './guard/guard.ts'
+import { realGuardHost } from './guard/guard-host.ts'
 import { podPriorities, podsNotBound } from './guard/own-pods.ts'
 import { Verdicts } from './journal/explain.ts'
 import { plugins } from './plugins.ts'
@@ -98,7 +99,7 @@ export function createSubsystems(context: AgentContext): Subsystems {
         isDryRun: configuration.isDryRun,
       })
     },
-    openGuard: (env, peers) => (context.isOnHost ? guardOnHost(env) : new PodGuard(env, peers)),
+    openGuard: (env, peers) => (context.isOnHost ? guardOnHost(env) : new PodGuard(env, peers, realGuardHost(env))),
   })
   const { env, storage, guard, coordinator, datastore, bmcs } = agent
   const { state, feed } = env

@@ -9,7 +9,7 @@ import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node
 import { dirname, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import * as z from 'zod/mini'
-import { controlOf } from '../../domain/containment/containment.ts'
+import { controlOf } from '../../domain/containment/pod-host.ts'
 import type { ProcessControl } from '../../domain/containment/process-control.ts'
 import { foldersOfPods, FolderWatch } from '../../domain/containment/watch-folders.ts'
 import { readServing, type Workload, WorkloadFinder } from '../../domain/containment/workloads.ts'

@@ -13,6 +13,8 @@ import { parseStatus } from '../drbd/adapter/status.ts'
 import { Containment, type ContainmentOptions } from './containment.ts'
 import type { ContainmentConfiguration } from './pod-visibility.ts'
 import type { ContainmentResult } from './verification.ts'
+import { realClock } from '../../lib/time/clock.ts'
+import { type PodHostOptions, realPodHost } from './pod-host.ts'
 
 const UID = '0e5f9c1a-7d3b-4f6e-9a2c-1b8d7e6f5a40'
 const nowMs = () => performance.now()
@@ -77,18 +79,14 @@ const fewLooks = () => {
   let askedTimes = 0
   return { killTimeoutMs: 200_000, nowMs: () => ++askedTimes * 2000 }
 }
-const containmentOf = (options: Partial<ContainmentOptions> = {}, configuration: Partial<ContainmentConfiguration> = {}): Containment => {
-  const containment = new Containment(
-    {
-      form: 'processGroup',
-      kubeletDirectory: join(folder, 'kubelet'),
-      cgroupRoot: '/nowhere',
-      podUid: OWN_POD_UID,
-      localDrivers: [],
-      ...configuration,
-    },
-    { killTimeoutMs: 20_000, lookEveryMs: 600_000, nowMs, onBreach: () => undefined, ...options },
-  )
+const containmentOf = (
+  options: Partial<ContainmentOptions & PodHostOptions> = {},
+  configuration: Partial<ContainmentConfiguration> = {},
+): Containment => {
+  const node = { kubeletDirectory: join(folder, 'kubelet'), cgroupRoot: '/nowhere', podUid: OWN_POD_UID, localDrivers: [] }
+  const host = realPodHost({ form: 'processGroup', ...node, ...configuration }, options)
+  const defaults = { killTimeoutMs: 20_000, lookEveryMs: 600_000, nowMs, sleep: realClock.sleep, onBreach: () => undefined }
+  const containment = new Containment(host, { ...defaults, ...options })
   containments.push(containment)
   return containment
 }

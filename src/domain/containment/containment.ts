@@ -1,12 +1,8 @@
-/** Pauses, resumes and kills workloads, and applies the same to pods that start later. Adapter. */
+/** Pauses, resumes and kills workloads, and applies the same to pods that start later. */
 import { Semaphore } from '../../lib/time/semaphore.ts'
-import { CgroupControl } from './cgroup.ts'
-import type { ContainmentConfiguration } from './pod-visibility.ts'
+import type { PodHost } from './pod-host.ts'
 import { Pods, type PodsOptions } from './pods.ts'
-import { ProcessGroupControl } from './process-group.ts'
 import { type ContainmentResult, type Unverified, verified } from './verification.ts'
-import type { ProcessControl } from './process-control.ts'
-import { foldersOfPods, FolderWatch } from './watch-folders.ts'
 
 export interface ContainmentOptions extends PodsOptions {
   /** The deadline for verifying a pause or kill. */
@@ -29,16 +25,13 @@ export interface Resumed {
   readonly recontained: ContainmentResult | undefined
 }
 
-export const controlOf = ({ form, cgroupRoot }: Pick<ContainmentConfiguration, 'form' | 'cgroupRoot'>): ProcessControl =>
-  form === 'cgroup' ? new CgroupControl(cgroupRoot) : new ProcessGroupControl()
-
 /** Repeated calls share a result. A pause never weakens a kill, and a kill supersedes a pending pause. No call rejects. */
 export class Containment {
   readonly pods: Pods
   readonly #options: ContainmentOptions
   /** One pass runs at a time. */
   readonly #semaphore = new Semaphore(1)
-  readonly #timer: NodeJS.Timeout
+  readonly #running = new AbortController()
   readonly #watching = new AbortController()
   #pendingPasses = 0
   #state: ContainmentState = 'free'
@@ -46,12 +39,13 @@ export class Containment {
   #latest = 0
   #underWay: { readonly wanted: ContainmentState; readonly result: Promise<ContainmentResult> } | undefined
 
-  constructor(configuration: ContainmentConfiguration, options: ContainmentOptions) {
-    this.pods = new Pods(controlOf(configuration), configuration, options)
+  constructor(host: PodHost, options: ContainmentOptions) {
+    this.pods = new Pods(host, options)
     this.#options = options
     void this.pods.notice()
-    this.#timer = setInterval(() => this.#check(), options.lookEveryMs)
-    if (options.isHeldSinceBoot === true) void this.#checkAtChanges(configuration)
+    void this.#checkRegularly()
+    // After a boot, the agent must freeze new pods as quickly as the boot guard did: one that starts on a mounted volume costs a reset.
+    if (options.isHeldSinceBoot === true) void host.watchStarts(() => this.#check(), options.lookEveryMs, this.#watching.signal)
   }
 
   /** The last requested state, which may not have been reached. */
@@ -97,7 +91,7 @@ export class Containment {
 
   stop(): void {
     this.#watching.abort()
-    clearInterval(this.#timer)
+    this.#running.abort()
   }
 
   #contain(wanted: 'paused' | 'killed'): Promise<ContainmentResult> {
@@ -114,10 +108,11 @@ export class Containment {
   }
 
   #verify(wanted: 'paused' | 'killed', mine: number, sinceMs = this.#options.nowMs()): Promise<ContainmentResult> {
-    const { nowMs, killTimeoutMs } = this.#options
+    const { nowMs, sleep, killTimeoutMs } = this.#options
     const isCurrent = (): boolean => this.#latest === mine
     return verified(() => this.pods.contain(wanted, isCurrent), {
       nowMs,
+      sleep,
       untilMs: sinceMs + killTimeoutMs,
       isSuperseded: () => !isCurrent(),
     })
@@ -142,15 +137,13 @@ export class Containment {
     })
   }
 
-  /** After a boot, the agent must freeze new pods as quickly as the boot guard did: one that starts on a mounted volume costs a reset. */
-  async #checkAtChanges(configuration: ContainmentConfiguration): Promise<void> {
-    const { signal } = this.#watching
-    const watch = new FolderWatch()
-    signal.addEventListener('abort', () => watch.stop())
-    while (!signal.aborted) {
+  async #checkRegularly(): Promise<void> {
+    const { sleep, lookEveryMs } = this.#options
+    const { signal } = this.#running
+    for (;;) {
+      await sleep(lookEveryMs, signal)
+      if (signal.aborted) return
       this.#check()
-      await watch.next(await foldersOfPods(configuration).catch(() => []), this.#options.lookEveryMs)
     }
-    watch.stop()
   }
 }

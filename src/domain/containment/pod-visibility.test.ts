@@ -5,6 +5,8 @@ import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import { Containment } from './containment.ts'
 import { type ContainmentConfiguration, whyBlind } from './pod-visibility.ts'
+import { sleep } from '../../lib/time/clock.ts'
+import { realPodHost } from './pod-host.ts'
 
 const OWN = '11111111-2222-4333-8444-555555555555'
 const OTHER = '0e5f9c1a-7d3b-4f6e-9a2c-1b8d7e6f5a40'
@@ -90,12 +92,13 @@ test('if the kubelet uses another directory, no pause or kill is verified, and t
   mkdirSync(join(folder, 'unused/pods'), { recursive: true })
   let asked = 0
   const containment = new Containment(
-    { ...configuration, kubeletDirectory: join(folder, 'unused') },
+    realPodHost({ ...configuration, kubeletDirectory: join(folder, 'unused') }),
     // Time that passes by looks, not by the clock.
     {
       killTimeoutMs: 200_000,
       lookEveryMs: 600_000,
       nowMs: () => ++asked * 2000,
+      sleep,
       onBreach: () => undefined,
     },
   )

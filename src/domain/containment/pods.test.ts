@@ -8,9 +8,16 @@ import { createOwnPod, OWN_POD_UID } from '../../../test/support/own-pod.ts'
 import type { Drbd } from '../drbd/adapter/drbdsetup.ts'
 import { Pods, type PodsOptions } from './pods.ts'
 import { ProcessGroupControl } from './process-group.ts'
+import { realClock } from '../../lib/time/clock.ts'
+import { realPodHost } from './pod-host.ts'
 
 /** @param openIn the pod that has an open volume */
-function nodeWith(directories: readonly string[], openIn?: string, options: PodsOptions = {}, control = new ProcessGroupControl()) {
+function nodeWith(
+  directories: readonly string[],
+  openIn?: string,
+  options: Partial<PodsOptions> = {},
+  control = new ProcessGroupControl(),
+) {
   const kubeletDirectory = mkdtempSync(join(tmpdir(), 'roomfence-pods-'))
   onTestFinished(() => rmSync(kubeletDirectory, { recursive: true }))
   createOwnPod(kubeletDirectory)
@@ -23,9 +30,8 @@ function nodeWith(directories: readonly string[], openIn?: string, options: Pods
   for (const path of [...directories.map((name) => join(kubeletDirectory, 'pods', name)), ...inherited.map((use) => use.path)])
     mkdirSync(path, { recursive: true })
   const configuration = { form: 'processGroup', kubeletDirectory, cgroupRoot: '/nowhere', podUid: OWN_POD_UID, localDrivers: [] } as const
-  return Object.assign(new Pods(control, configuration, { ...options, volumeMemory: { inherited, save: () => undefined } }), {
-    kubeletDirectory,
-  })
+  const host = { ...realPodHost(configuration, { volumeMemory: { inherited, save: () => undefined } }), control }
+  return Object.assign(new Pods(host, { ...options, sleep: realClock.sleep }), { kubeletDirectory })
 }
 
 const LAUNCHER = 'vm/volumes/kubernetes.io~empty-dir/libvirt-runtime'

@@ -2,7 +2,9 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, truncateSync, 
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
-import { LastReset, reboot, type RebootConfiguration } from './reboot.ts'
+import { sleep } from '../../lib/time/clock.ts'
+import { LastReset } from './last-reset.ts'
+import { realMachine, reboot, type RebootConfiguration } from './reboot.ts'
 
 let folder = ''
 let lines: string[] = []
@@ -17,9 +19,15 @@ afterEach(() => {
 const text = (name: string) => readFileSync(join(folder, name), 'utf8')
 const trigger = (change: Partial<RebootConfiguration> = {}, remember: () => Promise<void> = () => Promise.resolve()) =>
   reboot(
-    { rebootMethod: 'sysrq', rebootCommand: [], sysrqFile: join(folder, 'sysrq'), kernelLogFile: join(folder, 'kmsg'), ...change },
+    realMachine({
+      rebootMethod: 'sysrq',
+      rebootCommand: [],
+      sysrqFile: join(folder, 'sysrq'),
+      kernelLogFile: join(folder, 'kmsg'),
+      ...change,
+    }),
     'vm-1 was not paused in time',
-    { remember, shout: (line) => lines.push(`${text('sysrq')} ${line}`) },
+    { remember, sleep, shout: (line) => lines.push(`${text('sysrq')} ${line}`) },
   )
 
 describe('a reboot', () => {

@@ -1,6 +1,6 @@
-/** Waiting until containment is verified, or until its time is up. Adapter. */
-import { setTimeout as sleep } from 'node:timers/promises'
+/** Waits until containment is verified, or until its time is up. */
 import { messageOf } from '../../lib/problem.ts'
+import type { Clock } from '../../lib/time/clock.ts'
 
 export interface Unverified {
   /** The pod, or what else is not contained (`drbd`, `node`). */
@@ -24,8 +24,7 @@ export interface ContainmentResult {
   readonly isSuperseded: boolean
 }
 
-export interface Deadline {
-  readonly nowMs: () => number
+export interface Deadline extends Pick<Clock, 'nowMs' | 'sleep'> {
   readonly untilMs: number
   /** Whether a later call has replaced this one. */
   readonly isSuperseded: () => boolean
@@ -34,8 +33,8 @@ export interface Deadline {
 const BETWEEN_LOOKS_MS = 10
 
 /**
- * Looks again and again until nothing but open volumes is in the way, or the time is up. A look that fails is in the way itself; of one that the end of the time cuts short,
- * the reasons are those of the look before.
+ * Repeats the check until only open volumes are left, or the time is up. A failed check counts as unverified. If the deadline interrupts a
+ * check, the result has the reasons of the previous one.
  */
 export async function verified(look: () => Promise<readonly Unverified[]>, deadline: Deadline): Promise<ContainmentResult> {
   let lastSeen: readonly Unverified[] = [{ podUid: 'node', reason: 'the check timed out' }]
@@ -48,28 +47,29 @@ export async function verified(look: () => Promise<readonly Unverified[]>, deadl
     if (seen === undefined || isUnmounting(seen) || deadline.nowMs() >= deadline.untilMs || isSuperseded) {
       return { isVerified: false, unverified: lastSeen, atMs, isSuperseded }
     }
-    await sleep(BETWEEN_LOOKS_MS)
+    await deadline.sleep(BETWEEN_LOOKS_MS)
   }
 }
 
 /** Returns undefined at the deadline, even if the check hangs on a dead disk. */
 async function inTime(
   look: () => Promise<readonly Unverified[]>,
-  { nowMs, untilMs }: Deadline,
+  { nowMs, sleep, untilMs }: Deadline,
 ): Promise<readonly Unverified[] | undefined> {
   const timer = new AbortController()
-  const tooLate = sleep(Math.max(BETWEEN_LOOKS_MS, untilMs - nowMs()), undefined, { signal: timer.signal }).catch(() => undefined)
+  const tooLate = sleep(Math.max(BETWEEN_LOOKS_MS, untilMs - nowMs()), timer.signal).then(() => undefined)
   try {
     return await Promise.race([look(), tooLate])
   } catch (error) {
     return [{ podUid: 'node', reason: messageOf(error) }]
   } finally {
-    timer.abort()
+    // Without a reason, each abort would create an error with a stack trace.
+    timer.abort('checked')
   }
 }
 
 const QUICK_KILL_MS = 100
 
 /** Whether a kill has left something, or has not answered at once. */
-export const isSlow = async (killing: Promise<readonly Unverified[]>): Promise<boolean> =>
-  (await Promise.race([killing, sleep(QUICK_KILL_MS, undefined, { ref: false })]))?.length !== 0
+export const isSlow = async (killing: Promise<readonly Unverified[]>, sleep: Clock['sleep']): Promise<boolean> =>
+  (await Promise.race([killing, sleep(QUICK_KILL_MS).then(() => undefined)]))?.length !== 0

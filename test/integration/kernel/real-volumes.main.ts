@@ -14,6 +14,8 @@ import { proofOfNode } from '../../../src/domain/proofs/proofs.ts'
 import { planOnArray } from '../../support/array-plan.ts'
 import { createOwnPod, OWN_POD_UID } from '../../support/own-pod.ts'
 import { agent, fencing, first, heartbeat } from '../../support/protocol-states.ts'
+import { realPodHost } from '../../../src/domain/containment/pod-host.ts'
+import { realClock } from '../../../src/lib/time/clock.ts'
 
 const run = (program: string, ...args: readonly string[]): string => execFileSync(program, args, { encoding: 'utf8' }).trim()
 
@@ -32,8 +34,8 @@ const staged = join(
 
 createOwnPod(kubeletDirectory)
 const containment = new Containment(
-  { form: 'processGroup', kubeletDirectory, cgroupRoot: '/nowhere', podUid: OWN_POD_UID, localDrivers: [] },
-  { killTimeoutMs: 20_000, lookEveryMs: 600_000, nowMs: () => performance.now(), onBreach: () => undefined },
+  realPodHost({ form: 'processGroup', kubeletDirectory, cgroupRoot: '/nowhere', podUid: OWN_POD_UID, localDrivers: [] }),
+  { killTimeoutMs: 20_000, lookEveryMs: 600_000, nowMs: () => performance.now(), sleep: realClock.sleep, onBreach: () => undefined },
 )
 const membership = fencing(first, 'b1', 'b2')
 const fenced = agent('b1', { durable: { membership } })

@@ -38,12 +38,12 @@ export const ruleMutations = [
     'this.#memory?.save([...this.#known.values()])': '',
     '.includes(basename(path))': '.includes("")',
   }),
-  ...caughtBy('src/domain/containment/pods.kernel-writes', 'domain/containment/pods.ts', {
+  ...caughtBy('src/domain/containment/kernel-writes', 'domain/containment/kernel-writes.ts', {
     'isClean = isHeldSinceBoot': 'isClean = true',
     'this.#unstarted.has(podUid)': 'true',
     "hasRun === false ? 'frozen' : 'no-cgroup'": "'frozen'",
   }),
-  ...caughtBy('src/domain/containment/containment', 'domain/containment/pods.ts', {
+  ...caughtBy('src/domain/containment/containment', 'domain/containment/demotion.ts', {
     "({ role }: Resource) => role !== 'Secondary'": "(one: Resource) => one.role !== 'Secondary' || one.forceIoFailures",
   }),
   ...caughtBy(SELF_RESET, 'consensus/protocol/consent.ts', { 'isClaimed && !isTrue': 'false' }),
@@ -135,7 +135,7 @@ export const ruleMutations = [
     'state.durable.bootId !== state.self.bootId': 'false',
     'isAcked(state, nowMs)': 'false',
   }),
-  ...caughtBy('src/app/agent/guard/guard.test', 'domain/containment/pods.ts', { ' && this.#mayKeepHeldMounts()': '' }),
+  ...caughtBy('src/app/agent/guard/guard.test', 'domain/containment/kernel-writes.ts', { ' && this.#mayKeepHeldMounts()': '' }),
   ...caughtBy('src/app/agent/genesis/introduce', 'app/agent/genesis/introduce.ts', {
     ' || published.permittedIn !== identity.permittedIn': '',
     'savedBoot !== bootId': 'true',
@@ -298,7 +298,7 @@ export const ruleMutations = [
   ...caughtBy('src/domain/containment/cgroup.test', 'domain/containment/cgroup.ts#CgroupControl', { "freeze.trim() === '1'": 'false' }),
   ...caughtBy('src/app/agent/guard/long-grace', 'app/agent/guard/long-grace.ts#LongGrace', {
     'mayRelease && evictionMs': 'evictionMs',
-    'evictionMs >= LONG_GRACE_MS': 'true',
+    'evictionMs >= this.#periodMs': 'true',
     'this.#isFreezeMode && isAllowed': 'isAllowed',
     'configuration.containment.unmountGraceMs !== undefined': 'false',
     '!this.#pods.areVmsOnDrbd': 'false',

@@ -6,13 +6,10 @@ import { type ContainmentResult, isUnmounting } from '../../../domain/containmen
 import type { Env } from '../../../domain/env.ts'
 import type { Log } from '../../../lib/observe/log.ts'
 
-export type ContainmentEvents = Required<Pick<ContainmentOptions, 'onBreach' | 'onPausedForKill' | 'onVerified'>>
+type ContainmentEvents = Required<Pick<ContainmentOptions, 'onBreach' | 'onPausedForKill' | 'onVerified'>>
 
-/** What pauses, kills and resumes this node's pods. */
-export type PodContainment = Pick<Containment, 'state' | 'pause' | 'kill' | 'resume' | 'pauseVolumeUsers' | 'hasPausedVolumes'>
-
-export interface ContainingPorts<Pods extends PodContainment> {
-  readonly openPods: (events: ContainmentEvents) => Pods
+interface ContainingPorts {
+  readonly openPods: (events: ContainmentEvents) => Containment
   /** Saves that this node's replicas may be stale. It must finish before the kill is stated. */
   readonly distrustReplicas: () => Promise<void>
   /** Only open volumes now keep the containment from being verified. */
@@ -24,12 +21,12 @@ const RESUME_RETRY_MS = 100
 /** The boot guard may freeze one more pod while it exits, so the agent resumes a second time. */
 const SECOND_RESUME_MS = 5_000
 
-export class Containing<Pods extends PodContainment = Containment> {
-  readonly containment: Pods
+export class Containing {
+  readonly containment: Containment
   /** When a check last found nothing but open volumes in the way. */
   verifiedAtMs = -Infinity
   readonly #env: Env
-  readonly #ports: ContainingPorts<Pods>
+  readonly #ports: ContainingPorts
   #resumeAtMs = -Infinity
   #isFirstResume = true
   #isReportingLate = false
@@ -37,7 +34,7 @@ export class Containing<Pods extends PodContainment = Containment> {
   #volumePauseAtMs = -Infinity
   #loggedVolumeFailures = ''
 
-  constructor(env: Env, ports: ContainingPorts<Pods>) {
+  constructor(env: Env, ports: ContainingPorts) {
     this.#env = env
     this.#ports = ports
     this.containment = ports.openPods({

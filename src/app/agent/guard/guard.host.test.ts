@@ -8,6 +8,7 @@ import { ackedBy, agent } from '../../../../test/support/protocol-states.ts'
 import { hasPermit } from '../../../consensus/protocol/running.ts'
 import { parseConfiguration } from '../../../domain/config/load.ts'
 import { PodGuard } from './guard.ts'
+import { realGuardHost } from './guard-host.ts'
 
 function startGuard(nowMs: () => number) {
   const stateDirectory = mkdtempSync(join(tmpdir(), 'roomfence-guard-'))
@@ -23,7 +24,7 @@ function startGuard(nowMs: () => number) {
   const stopping = new AbortController()
   const configuration = parseConfiguration(JSON.stringify(file))
   const env = testEnv({ configuration, nowMs, state: () => made.state, feed: (input) => void made.give(input, 0), signal: stopping.signal })
-  const guard = new PodGuard(env, { elseSecuredUntilMs: () => Infinity } as never)
+  const guard = new PodGuard(env, { elseSecuredUntilMs: () => Infinity } as never, realGuardHost(env))
   onTestFinished(() => {
     stopping.abort()
     rmSync(stateDirectory, { recursive: true })

@@ -19,6 +19,7 @@ import type { Configuration } from '../../../domain/config/schema.ts'
 import type { Drbd } from '../../../domain/drbd/adapter/drbdsetup.ts'
 import { PodGuard } from './guard.ts'
 import { NodeWatchdog } from './watchdog.ts'
+import { realGuardHost } from './guard-host.ts'
 
 const endings: (() => void)[] = []
 afterEach(() => {
@@ -71,7 +72,8 @@ function envOf(given: Parameters<typeof testEnv>[0]) {
 
 function createGuard({ kernelFiles, elseSecuredUntilMs = () => Infinity, distrustReplicas = async () => {}, ...given }) {
   const peers = { drbd: noDrbd, pausedVolumes: () => [], reports: () => undefined, elseSecuredUntilMs, distrustReplicas }
-  return new PodGuard(envOf(given), peers, kernelFiles)
+  const env = envOf(given)
+  return new PodGuard(env, peers, realGuardHost(env, kernelFiles))
 }
 
 /** A fenced node with one pod whose process group cannot be read, so no kill of it is verified; its state takes what the guard feeds. */

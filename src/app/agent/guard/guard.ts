@@ -2,18 +2,16 @@
 import type { ContainmentLevel } from '../../../consensus/protocol/process.ts'
 import { mayKeepHeldMounts } from '../../../consensus/protocol/running.ts'
 import { Containment } from '../../../domain/containment/containment.ts'
-import { isGuest, SleepDetector } from '../../../domain/containment/host.ts'
-import { type KernelFiles, VolumeFile } from '../../../domain/containment/open-volumes.ts'
+import { SleepDetector } from '../../../domain/containment/host.ts'
 import type { Pods } from '../../../domain/containment/pods.ts'
 import type { Storage } from '../../../domain/drbd/runtime/storage.ts'
 import type { Env } from '../../../domain/env.ts'
-import { endHold, heldBootFile, isOfThisBoot } from '../../boot-guard/host-files.ts'
 import { mayReleaseVolumes } from '../queries/cluster-reads.ts'
 import { CHECK_INTERVAL_MS, Containing } from './containing.ts'
+import type { GuardHost } from './guard-host.ts'
 import { LongGrace, type SiteStorage } from './long-grace.ts'
 import { firstEvictionMs } from './own-pods.ts'
 import { SelfReset } from './reset.ts'
-import { ServingPods } from './serving-pods.ts'
 import { NodeWatchdog } from './watchdog.ts'
 import { WorkloadFacts } from './workload-facts.ts'
 
@@ -38,42 +36,39 @@ export class PodGuard {
   readonly #workloads: WorkloadFacts
   readonly #sleep: SleepDetector
 
-  constructor(env: Env, peers: GuardPeers, kernelFiles?: KernelFiles) {
-    const { configuration, client, signal, nowMs, state } = env
-    const { stateDirectory } = configuration
-    const { isServing } = new ServingPods(env)
+  constructor(env: Env, peers: GuardPeers, host: GuardHost) {
+    const { configuration, client, signal, nowMs, sleep, state } = env
     this.#env = env
     this.#containing = new Containing(env, {
       distrustReplicas: peers.distrustReplicas,
-      onUnmounting: () => void endHold(stateDirectory),
+      onUnmounting: host.endHold,
       openPods: (events) =>
-        new Containment(configuration.containment, {
+        new Containment(host.pods, {
           ...events,
           drbd: peers.drbd,
           pausedVolumes: peers.pausedVolumes,
           killTimeoutMs: configuration.timings.killMs,
           lookEveryMs: CHECK_INTERVAL_MS,
           nowMs,
-          isHeldSinceBoot: state().process.isFreshBoot && isOfThisBoot(heldBootFile(stateDirectory)),
+          sleep,
+          isHeldSinceBoot: state().process.isFreshBoot && host.isHeld(),
           mayKeepHeldMounts: () => mayKeepHeldMounts(state(), nowMs()),
-          volumeMemory: new VolumeFile(stateDirectory, state().self.bootId),
-          kernelFiles,
-          isServing,
         }),
     })
     this.pods = this.#containing.containment.pods
-    this.#reset = new SelfReset(env)
-    const longGrace = new LongGrace(env, peers, this.pods, {
+    this.#reset = new SelfReset(env, host)
+    const cluster = {
       mayReleaseVolumes: async () => mayReleaseVolumes(client, signal),
-      firstEvictionMs: async (podUids) => firstEvictionMs(client, configuration.node, podUids),
-    })
-    this.#workloads = new WorkloadFacts(env, this.pods, longGrace)
-    this.watchdog = new NodeWatchdog(env, {
+      firstEvictionMs: async (podUids: readonly string[]) => firstEvictionMs(client, configuration.node, podUids),
+    }
+    this.#workloads = new WorkloadFacts(env, this.pods, new LongGrace(env, peers, this.pods, cluster, host.longGraceMs), host.pods)
+    const watchdogPorts = {
       verifiedAtMs: () => Math.min(this.#containing.verifiedAtMs, peers.elseSecuredUntilMs()),
       isBlind: () => this.blindness() !== undefined,
-      isGuest,
-    })
-    this.#sleep = new SleepDetector(nowMs)
+      isGuest: host.isGuest,
+    }
+    this.watchdog = new NodeWatchdog(env, watchdogPorts, host.watchdog)
+    this.#sleep = new SleepDetector(nowMs, host.bootTimeMs)
     signal.addEventListener('abort', () => this.#containing.containment.stop())
   }
 

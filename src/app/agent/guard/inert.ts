@@ -3,11 +3,12 @@ import pRetry from 'p-retry'
 import { nodeId } from '../../../consensus/protocol/ids.ts'
 import { UNKNOWN_NODE } from '../../../domain/config/last-valid.ts'
 import { Containment } from '../../../domain/containment/containment.ts'
+import { realPodHost } from '../../../domain/containment/pod-host.ts'
 import { isUnmounting } from '../../../domain/containment/verification.ts'
 import { readServing } from '../../../domain/containment/workloads.ts'
 import type { Env } from '../../../domain/env.ts'
 import { ObserveServer } from '../../../lib/observe/server.ts'
-import { nowMs } from '../../../lib/time/clock.ts'
+import { nowMs, sleep } from '../../../lib/time/clock.ts'
 import { createClient } from '../context.ts'
 import { withdrawExit } from '../state/membership-source.ts'
 
@@ -64,11 +65,11 @@ export class InertAgent implements RunningAgent {
   async #pause(): Promise<void> {
     const { configuration, log, metrics } = this.#env
     const serving = await readServing(configuration.stateDirectory)
-    const containment = new Containment(configuration.containment, {
-      isServing: (podUid) => serving.includes(podUid),
+    const containment = new Containment(realPodHost(configuration.containment, { isServing: (podUid) => serving.includes(podUid) }), {
       killTimeoutMs: configuration.timings.killMs,
       lookEveryMs: LOOK_EVERY_MS,
       nowMs,
+      sleep,
       onBreach: ({ unverified }) => {
         this.#isVerified = false
         if (!isUnmounting(unverified)) log.fatal({ unverified }, 'a workload of this inert node is not paused')

@@ -35,6 +35,7 @@ export class LongGrace {
   readonly #storage: SiteStorage
   readonly #pods: Pods
   readonly #cluster: ClusterQuestions
+  readonly #periodMs: number
   #judgeAtMs = -Infinity
   #askAtMs = -Infinity
   #isFreezeMode = false
@@ -42,11 +43,12 @@ export class LongGrace {
   #allowedFor: readonly string[] | undefined
   #askedFor = ''
 
-  constructor(env: Env, storage: SiteStorage, pods: Pods, cluster: ClusterQuestions) {
+  constructor(env: Env, storage: SiteStorage, pods: Pods, cluster: ClusterQuestions, periodMs = LONG_GRACE_MS) {
     this.#env = env
     this.#storage = storage
     this.#pods = pods
     this.#cluster = cluster
+    this.#periodMs = periodMs
   }
 
   /** Call it at every tick. @returns the longer period, if the node wants one */
@@ -63,7 +65,7 @@ export class LongGrace {
       this.#isFreezeMode = isSiteInFreezeMode(this.#storage.drbd.snapshot(), this.#storage.reports, isFenced) ?? this.#isFreezeMode
     }
     const isAllowed = this.#allowedFor !== undefined && podUids.every((uid) => this.#allowedFor?.includes(uid))
-    return this.#isFreezeMode && isAllowed ? LONG_GRACE_MS : undefined
+    return this.#isFreezeMode && isAllowed ? this.#periodMs : undefined
   }
 
   async #ask(podUids: readonly string[]): Promise<void> {
@@ -71,7 +73,7 @@ export class LongGrace {
     this.#askedFor = podUids.join()
     const [mayRelease, evictionMs] = await Promise.all([this.#cluster.mayReleaseVolumes(), this.#cluster.firstEvictionMs(podUids)])
     const isAnswered = mayRelease !== undefined && evictionMs !== undefined
-    if (isAnswered) this.#allowedFor = mayRelease && evictionMs >= LONG_GRACE_MS ? podUids : undefined
+    if (isAnswered) this.#allowedFor = mayRelease && evictionMs >= this.#periodMs ? podUids : undefined
     this.#askAtMs = this.#env.nowMs() + (isAnswered ? ASK_EVERY_MS : ASK_RETRY_MS)
   }
 }

@@ -1,6 +1,6 @@
 /** Resets this node when containment fails, and reports the reason after the boot. Adapter shell. */
-import { join } from 'node:path'
-import { LastReset, reboot, type Reset } from '../../../domain/containment/reboot.ts'
+import type { LastReset, Reset } from '../../../domain/containment/last-reset.ts'
+import { type Machine, reboot } from '../../../domain/containment/reboot.ts'
 import type { Env } from '../../../domain/env.ts'
 import { isKubeError, isTransient } from '../../../lib/kubernetes/errors.ts'
 import { eventObject, nodeSubject } from '../../../lib/kubernetes/events.ts'
@@ -9,21 +9,27 @@ import { paths } from '../../../lib/kubernetes/resources.ts'
 const REBOOT_RETRY_MS = 5_000
 const REPORT_RETRY_MS = 10_000
 const NAMESPACE = 'default'
-const FILES = { sysrqFile: '/proc/sysrq-trigger', kernelLogFile: '/dev/kmsg' }
+
+export interface ResetHost {
+  readonly machine: Machine
+  /** @throws if the file cannot be opened */
+  readonly openRecord: () => Pick<LastReset, keyof LastReset>
+}
 
 export class SelfReset {
   readonly #env: Env
-  readonly #record: LastReset | undefined
+  readonly #machine: Machine
+  readonly #record: ReturnType<ResetHost['openRecord']> | undefined
   #isRebooting = false
 
-  constructor(env: Env) {
-    const { configuration, state, signal, log, metrics } = env
-    const file = join(configuration.stateDirectory, 'last-reset.json')
+  constructor(env: Env, { machine, openRecord }: ResetHost) {
+    const { state, signal, log, metrics } = env
+    this.#machine = machine
     this.#env = env
     try {
-      this.#record = new LastReset(file)
+      this.#record = openRecord()
     } catch (error) {
-      log.warn({ error }, `the reason for a self-reset will not be saved: ${file} cannot be opened`)
+      log.warn({ error }, 'the reason for a self-reset will not be saved, because its file cannot be opened')
       return
     }
     const { counts, last: lastReset } = this.#record
@@ -36,13 +42,13 @@ export class SelfReset {
 
   /** Ignores repeated calls for a few seconds. */
   reboot(reason: string): void {
-    const { configuration, state, isoTime, log } = this.#env
+    const { configuration, state, isoTime, sleep, signal, log } = this.#env
     if (configuration.isDryRun || this.#isRebooting) return
     this.#isRebooting = true
     const remember = async (): Promise<void> =>
       this.#record?.write({ cause: state().process.containment.target, reason, at: isoTime(), bootId: state().self.bootId })
-    const reset = reboot({ ...configuration.containment, ...FILES }, reason, { remember, shout: (line) => log.fatal(line) })
-    void reset.finally(() => setTimeout(() => (this.#isRebooting = false), REBOOT_RETRY_MS).unref())
+    const reset = reboot(this.#machine, reason, { remember, sleep, shout: (line) => log.fatal(line) })
+    void reset.then(async () => sleep(REBOOT_RETRY_MS, signal)).finally(() => (this.#isRebooting = false))
   }
 }
 

@@ -28,7 +28,7 @@ export interface WatchdogHost {
   readonly trial: Members<WatchdogTrial>
 }
 
-const realHost = ({ configuration, state }: Env): WatchdogHost => ({
+export const realWatchdogHost = ({ configuration, state }: Env): WatchdogHost => ({
   open: () => openWatchdog(configuration.watchdog),
   startPetter: (options) => new Petter(options),
   trial: new WatchdogTrial(join(configuration.stateDirectory, 'watchdog-test.json'), state().self.bootId),
@@ -50,7 +50,7 @@ export class NodeWatchdog {
   #isStarted = false
   #triedAtMs = -Infinity
 
-  constructor(env: Env, ports: WatchdogPorts, host = realHost(env)) {
+  constructor(env: Env, ports: WatchdogPorts, host = realWatchdogHost(env)) {
     const { nowMs, signal, log } = env
     this.#env = { ...env, ...ports, ...host }
     this.#problem = whyUnwanted(this.#env)

@@ -11,6 +11,7 @@ import { fencedTaint } from '../../../domain/failover/fence/taints.ts'
 import { paths } from '../../../lib/kubernetes/resources.ts'
 import { isEmptied } from './own-pods.ts'
 import { WorkloadFacts } from './workload-facts.ts'
+import { realPodHost } from '../../../domain/containment/pod-host.ts'
 
 async function createNode(made: Agent, isBlind: boolean) {
   const bed = await createFailoverBed()
@@ -33,7 +34,7 @@ async function createNode(made: Agent, isBlind: boolean) {
     signal: stopping.signal,
   })
   const pods = { isEmpty: false, openVolumes: [] as object[] }
-  const facts = new WorkloadFacts(env, pods as never, { review: () => undefined } as never)
+  const facts = new WorkloadFacts(env, pods as never, { review: () => undefined } as never, realPodHost(env.configuration.containment))
   const review = (): void => {
     pods.openVolumes = holders.map((podUid) => ({ name: 'pvc-1', podUid }))
     facts.review()

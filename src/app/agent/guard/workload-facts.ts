@@ -1,8 +1,8 @@
 /** Reports this node's volumes and blindness to the protocol, and empties a node that is leaving. Adapter shell. */
 import { wantsFence } from '../../../consensus/protocol/consent.ts'
 import { hasPermit } from '../../../consensus/protocol/running.ts'
+import type { PodHost } from '../../../domain/containment/pod-host.ts'
 import type { Pods } from '../../../domain/containment/pods.ts'
-import { whyBlind } from '../../../domain/containment/pod-visibility.ts'
 import type { Env } from '../../../domain/env.ts'
 import { messageOf } from '../../../lib/problem.ts'
 import { Poll } from '../../../lib/time/poll.ts'
@@ -16,6 +16,13 @@ const BLIND_INTERVAL_MS = 500
 const NOT_CHECKED = 'the agent has not looked yet'
 const REFUSED = "cannot list or delete this node's pods, retrying; if a policy refuses, apply this version's deploy/15-admission.yaml"
 
+/** Aborts after `apiCallMs` on the agent's clock. */
+function apiDeadline({ state, sleep, signal }: Env): AbortSignal {
+  const deadline = new AbortController()
+  void sleep(state().timings.apiCallMs, signal).then(() => deadline.abort(new DOMException('the API call timed out', 'TimeoutError')))
+  return deadline.signal
+}
+
 export class WorkloadFacts {
   /** Why the agent cannot see its node's pods, and what to set. */
   blindness: string | undefined = NOT_CHECKED
@@ -25,16 +32,16 @@ export class WorkloadFacts {
   readonly #api: Poll<[(signal: AbortSignal) => Promise<void>]>
   #areHeld = false
 
-  constructor(env: Env, pods: Pods, longGrace: LongGrace) {
+  constructor(env: Env, pods: Pods, longGrace: LongGrace, host: Pick<PodHost, 'whyBlind'>) {
     this.#env = env
     this.#pods = pods
     this.#longGrace = longGrace
-    this.#api = new Poll((call) => call(AbortSignal.timeout(env.state().timings.apiCallMs)), {
+    this.#api = new Poll((call) => call(apiDeadline(env)), {
       nowMs: env.nowMs,
       everyMs: API_INTERVAL_MS,
       onError: (error) => env.log.warn({ error }, REFUSED),
     })
-    void this.#checkVisibility()
+    void this.#checkVisibility(host)
   }
 
   /** Call it at every tick. */
@@ -68,10 +75,10 @@ export class WorkloadFacts {
     return this.blindness !== undefined && this.blindness !== NOT_CHECKED
   }
 
-  async #checkVisibility(): Promise<void> {
-    const { configuration, sleep, signal, log, metrics } = this.#env
+  async #checkVisibility(host: Pick<PodHost, 'whyBlind'>): Promise<void> {
+    const { sleep, signal, log, metrics } = this.#env
     while (!signal.aborted) {
-      const reason = await whyBlind(configuration.containment).catch(messageOf)
+      const reason = await host.whyBlind().catch(messageOf)
       if (reason !== undefined && reason !== this.blindness)
         log.error(`this agent cannot verify any pause or kill, and states no watchdog: ${reason}`)
       if (reason === undefined && this.#isBlind) log.info('this agent sees the pods of its node')

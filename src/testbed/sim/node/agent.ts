@@ -7,19 +7,20 @@ import type { KubeClient } from '../../../lib/kubernetes/client.ts'
 import { runsRelease } from '../observer/array.ts'
 import { noteAccepted, noteLearned, noteProposed, noteRemembered } from '../observer/epochs.ts'
 import { checkAcks, checkPromise } from '../observer/invariants.ts'
+import { noteKillDone } from '../observer/kills.ts'
 import { violate } from '../observer/violations.ts'
 import { checkRelease } from '../observer/writers.ts'
 import { isAllBound } from '../world/copies.ts'
 import { writeDisk } from '../world/disk.ts'
 import { placementSeenBy } from '../world/links.ts'
-import type { SimAgent, SimNode, World } from '../world/world.ts'
+import type { SimNode, World } from '../world/world.ts'
 import { type AgentProcess, ignore, isoTimeOf, NO_METRICS, processOf, simulatedLog } from './adapters.ts'
-import { throughGuard } from './array-guard.ts'
+import { asReceivedBy } from './array-guard.ts'
 import { bmcPlugin } from './bmc.ts'
 import { configurationOf, NO_AUTOMATIC_RETURN } from './configuration.ts'
-import { simulatedGuard } from './containment.ts'
 import { startDatastoreAgent } from './datastore.ts'
 import { askWitness, deliver } from './delivery.ts'
+import { ObservedGuard } from './guard.ts'
 import { localMs, whenAwake } from './process.ts'
 import { startStorage } from './replicas.ts'
 
@@ -32,11 +33,11 @@ export function feed(world: World, node: SimNode, input: Input): void {
   if (node.state && agent) whenAwake(world, node, () => agent.env.feed(input))
 }
 
-export function createAgent(world: World, node: SimNode, first: State, client: KubeClient): SimAgent {
+export function createAgent(world: World, node: SimNode, first: State, client: KubeClient): Agent {
   const process = processOf(world, node)
   const { nowMs, sleep, isAlive } = process
   const { timeline, options } = world
-  const agent: SimAgent = new Agent({
+  const agent = new Agent({
     env: {
       nowMs,
       sleep,
@@ -80,7 +81,7 @@ export function createAgent(world: World, node: SimNode, first: State, client: K
     instanceNodes: world.datastore?.instances.map((instance) => world.nodes[instance.node]?.name ?? '') ?? [],
     openDatastore: () => startDatastoreAgent(world, node, first),
     openStorage: (_, events) => startStorage(world, node, first, events),
-    openGuard: (env, peers) => simulatedGuard(process, env, peers),
+    openGuard: (env, peers) => new ObservedGuard(process, env, peers),
   })
   return agent
 }
@@ -92,8 +93,9 @@ const withoutKernelProofs = (proofs: Proofs): Proofs => ({
 })
 
 function checkedStep(world: World, node: SimNode, state: State, given: Input): readonly Effect[] {
-  const input = throughGuard(world, node, given)
+  const input = asReceivedBy(world, node, given)
   if (!input) return []
+  if (input.kind === 'contained' && input.level === 'kill' && (input.isVerified || input.isUnmounting === true)) noteKillDone(world, node)
   const { durable } = state
   const { isInstalled, attempt } = state.epoch
   const wasBroken = state.process.broken !== undefined

@@ -45,7 +45,7 @@ export const podUid = (world: World, vm: number): string => `pod of ${instanceUi
 export const launcherName = (vm: number): string => `launcher-${vmName(vm)}`
 export const inUseNames = (world: World, vm: number): readonly string[] =>
   disksOf(world, vm).map(({ name }) => inUseName({ driver: DRBD_DRIVER, handle: name }))
-const arrayPodUid = ({ name, pod }: ArrayVolume): string => `${name}-${pod}`
+export const arrayPodUid = ({ name, pod }: Pick<ArrayVolume, 'name' | 'pod'>): string => `${name}-${pod}`
 
 const nodeVersion = ({ api }: World, { index, boot, unreadySinceMs }: SimNode): string =>
   `${api.nodeVersions[index] ?? 0} ${boot} ${unreadySinceMs === Infinity}`

@@ -1,16 +1,13 @@
 /** What kernels, kubelets, the scheduler and leaders do in a world with an array. */
 import { identityOf } from '../../../app/agent/genesis/introduce.ts'
-import { wantsFence } from '../../../consensus/protocol/consent.ts'
-import { hasPermit } from '../../../consensus/protocol/running.ts'
-import { checkHeldMounts, checkKernelProofs, landWrite, runsRelease } from '../observer/array.ts'
+import { checkHeldMounts, checkKernelProofs, landWrite } from '../observer/array.ts'
 import { violate } from '../observer/violations.ts'
 import { isFencedInTruth } from '../observer/writers.ts'
 import { noteNodeWritten } from '../world/api.ts'
 import type { ArrayMount, ArrayVolume, SimArray } from '../world/array.ts'
 import { isAwake, reachesApi } from '../world/links.ts'
 import type { SimNode, World } from '../world/world.ts'
-import { lookAtVolumes } from './array-guard.ts'
-import { localMs } from './process.ts'
+import { recordVersionAndWrites } from './array-guard.ts'
 
 const TURN_MS = 100
 /** The kubelet and the writeback act about twice a second. */
@@ -32,7 +29,7 @@ export function startArrayHosts(world: World): void {
       if (!isAwake(world, node)) continue
       if (reachesApi(world, node)) reportBoot(world, array, node)
       for (const mount of array.mounts) if (mount.node === node.index) turnMount(world, array, node, mount)
-      lookAtVolumes(world, array, node)
+      recordVersionAndWrites(world, array, node)
     }
     for (const volume of array.volumes) if (array.random.chance(CHANCE_PER_TURN)) turnPod(world, array, volume)
     elect(world, array)
@@ -61,8 +58,7 @@ function turnMount(world: World, array: SimArray, node: SimNode, mount: ArrayMou
   if (hasPath && (isRunning || isDue)) landWrite(world, mount)
   if (!isDue || !hasKubelet(world, node)) return
   const isCurrent = mount.pod === volume.pod
-  const isEmptying = node.state !== undefined && !runsRelease(node) && wantsFence(node.state) && hasPermit(node.state, localMs(world, node))
-  if (isCurrent && !mount.isAlive && (volume.isOfVm || isEmptying)) volume.isTerminating = true
+  if (isCurrent && !mount.isAlive && volume.isOfVm) volume.isTerminating = true
   const isWanted = isCurrent && !volume.isTerminating
   mount.isAlive = isWanted && !isStopped
   if (isWanted || !hasPath) return

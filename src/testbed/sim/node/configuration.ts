@@ -1,6 +1,7 @@
 /** The configuration of a simulated agent: the shipped defaults, with the settings of its world. */
 import { returnPolicy } from '../../../consensus/protocol/rejoin.ts'
 import { type Configuration, configurationSchema } from '../../../domain/config/schema.ts'
+import { longGraceOf } from '../world/array.ts'
 import type { SimNode, World } from '../world/world.ts'
 
 const defaults = configurationSchema.parse({
@@ -19,10 +20,10 @@ export const wavesMs = ({ waveSize, vms }: World['options']): number =>
 
 export const NO_AUTOMATIC_RETURN = returnPolicy({ nodes: 'manual', rooms: 'manual' }, undefined)
 
-export function configurationOf(
-  { options: { waveSize, brakes, watchdogMs, unfenceBackoffMs, rejoin = NO_AUTOMATIC_RETURN } }: World,
-  node: SimNode,
-): Configuration {
+export function configurationOf({ options }: World, node: SimNode): Configuration {
+  const { waveSize, brakes, watchdogMs, unfenceBackoffMs, rejoin = NO_AUTOMATIC_RETURN } = options
+  // A configured period turns the long one off.
+  const isGraceConfigured = options.isFreezeMode && longGraceOf(options) === undefined
   // Where nodes return sooner, the back-off for a flapping node shrinks in proportion.
   const scale = rejoin.rejoinAfterMs / NO_AUTOMATIC_RETURN.rejoinAfterMs
   return {
@@ -30,6 +31,7 @@ export function configurationOf(
     node: node.name,
     isDryRun: brakes.isDryRun,
     timings: node.timings,
+    containment: { ...defaults.containment, ...(isGraceConfigured && { unmountGraceMs: node.timings.unmountGraceMs }) },
     watchdog: watchdogMs === undefined ? { kind: 'none' } : defaults.watchdog,
     failover: {
       ...defaults.failover,

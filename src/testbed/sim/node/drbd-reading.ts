@@ -1,5 +1,6 @@
 /** What drbdsetup shows on a simulated node. */
 import type { KnownDrbd, DrbdSnapshot } from '../../../domain/drbd/adapter/drbdsetup.ts'
+import { NewConnections } from '../../../domain/drbd/adapter/new-connections.ts'
 import { type Connection, type PeerSignals, type PeerVolume, type Resource, reusing, type Signals } from '../../../domain/drbd/model.ts'
 import type { ShownResource } from '../../../domain/drbd/adapter/show.ts'
 import { hasQuorum, linkedPeer, type Mesh, type MeshEnd, type MeshSide, meshSideOn } from '../world/mesh.ts'
@@ -17,6 +18,8 @@ const lossesAtConnectOf = ({ losses, connection }: MeshEnd): number => losses - 
 export interface Earlier {
   readonly connects: ReadonlyMap<MeshEnd, number>
   readonly signals: ReadonlyMap<Mesh, number>
+  /** The shipped marks of connections that LINSTOR may be changing. Those of the first reading count as old. */
+  readonly newConnections: NewConnections
 }
 
 export function eventsSoFar({ volumes }: World, { index }: SimNode): Earlier {
@@ -24,6 +27,7 @@ export function eventsSoFar({ volumes }: World, { index }: SimNode): Earlier {
   return {
     connects: new Map(ends.map((end) => [end, lossesAtConnectOf(end)])),
     signals: new Map(volumes.map((mesh) => [mesh, mesh.lastSignal])),
+    newConnections: new NewConnections(),
   }
 }
 
@@ -48,6 +52,8 @@ export function readDrbd(
     const side = meshSideOn(mesh, node.index)
     return side?.isUp ? [{ mesh, side }] : []
   })
+  const read = up.map(({ mesh, side }) => resourceOf(world, mesh, side, earlier))
+  const resources = earlier?.newConnections.mark(read, nowMs) ?? read
   // The module is loaded with the first resource.
   if (up.length === 0) return { kind: 'absent', readAtMs: nowMs }
   const known = before.kind === 'known' ? before : undefined
@@ -58,10 +64,7 @@ export function readDrbd(
   return {
     kind: 'known',
     readAtMs: nowMs,
-    resources: reusing(
-      known?.resources,
-      up.map(({ mesh, side }) => resourceOf(world, mesh, side, earlier)),
-    ),
+    resources: reusing(known?.resources, resources),
     shownAtMs: options.shownAtMs,
     shown: reusing(known?.shown, options.shown),
     usermodeHelper: world.options.storage?.withHelper?.includes(node.name) === true ? '/sbin/drbdadm' : 'disabled',
@@ -105,12 +108,14 @@ function connectionOf(world: World, mesh: Mesh, side: MeshSide, end: MeshEnd, ea
   const isKnownBehind = end.isPeerOutdated && !isPeerClient && mesh.hasFencing(side.node, end.peer)
   const whenAway = !isKnownBehind ? 'DUnknown' : end.isPeerIncomplete ? 'Inconsistent' : 'Outdated'
   const peerDiskState = !seen ? whenAway : end.isSkipped && !isPeerClient ? 'Outdated' : seen.disk
+  const lossesAtConnect = lossesAtConnectOf(end)
   return {
     peer: nameOf(world, end.peer),
     peerNodeId: end.peer,
     connectionState: end.connection,
     losses: end.losses,
-    lossesAtConnect: lossesAtConnectOf(end) === earlier ? 0 : lossesAtConnectOf(end),
+    lossesAtConnect: lossesAtConnect === earlier ? 0 : lossesAtConnect,
+    ...(lossesAtConnect - 1 > Math.max(earlier ?? 0, 0) && { lossesAtFormerConnect: lossesAtConnect - 1 }),
     resyncs: end.peerResyncs,
     peerRole: seen ? (linkedPeer(mesh, side, end)?.isPrimary ? 'Primary' : 'Secondary') : 'Unknown',
     volumes: [

@@ -65,6 +65,7 @@ function storeFence(world: World, fence: ApiObject): ApiObject {
 }
 
 function create(world: World, { kind }: Target, body: ApiObject): Answer {
+  if (kind === 'selfsubjectaccessreviews') return { status: { allowed: true } }
   if (kind !== 'fences') return body
   if (world.api.fences.has(body.metadata.name)) return 'already-exists'
   const metadata = { ...body.metadata, uid: `fence ${world.api.version}`, creationTimestamp: isoTimeOf(world) }

@@ -1,8 +1,6 @@
 /** Runs the shipped exit of an agent, with or without its host. */
 import { type ExitContext, exitInOrder, SHUTDOWN_TIMEOUTS } from '../../../app/agent/lifecycle.ts'
 import { defaultTimings } from '../../../consensus/protocol/timings.ts'
-import { dirtyMountsOn } from '../world/array.ts'
-import { isLive } from '../world/copies.ts'
 import type { SimNode, World } from '../world/world.ts'
 import { recordExit } from './absence.ts'
 import { ignore, processOf, simulatedLog } from './adapters.ts'
@@ -21,7 +19,6 @@ const scaleOf = ({ options }: World): number => options.timings.permitMs / defau
 
 /** The workloads keep running. An agent that has not exited within `backMs` is killed. */
 export function leave(world: World, node: SimNode, backMs: number): void {
-  reportEmptiness(world, node)
   terminate(world, node, { isWithHost: false, graceMs: backMs }, (isInOrder) => {
     // The repair restarts absent agents, but misses one that was still stalled in its exit.
     const awayMs = Math.min(backMs * AWAY_FACTOR, world.isRepaired ? world.options.timings.restartMs : Infinity)
@@ -34,15 +31,6 @@ export function leave(world: World, node: SimNode, backMs: number): void {
 /** The node kills and consents. It powers off when it is fenced or its time runs out. */
 export function shutDown(world: World, node: SimNode, powerOff: () => void): void {
   terminate(world, node, { isWithHost: true, graceMs: scaleOf(world) * HOST_GRACE_MS }, powerOff)
-}
-
-/** What the guard finds in the kubelet's directory. It matters only when the agent exits. */
-function reportEmptiness(world: World, node: SimNode): void {
-  const { state, index } = node
-  if (state?.epoch.own?.standing !== 'fenced') return
-  const hasVm = world.api.placement.includes(index) || world.copies.some((copy) => copy.node === index && isLive(copy))
-  const hasPod = [...(world.array?.volumes ?? []), ...(world.array?.mounts ?? [])].some((one) => one.node === index)
-  world.feed(node, { kind: 'workloads', facts: { ...state.process.workloads, isEmpty: !hasVm && !hasPod } })
 }
 
 /** A kubelet that shuts its node down gracefully, and starts nothing any more. The host goes off even if its agent has crashed. */
@@ -81,14 +69,7 @@ function terminate(world: World, node: SimNode, { isWithHost, graceMs }: Termina
     send: (to, message) => (isAlive() ? deliver(world, node, to, message) : undefined),
     nowMs,
     sleep,
-    guard: {
-      pods: {
-        get openVolumes() {
-          return dirtyMountsOn(world.array, node)
-        },
-      },
-      leave: agent.guard.leave,
-    },
+    guard: agent.guard,
     storage: storage.runtime,
     datastore: datastoreOn(world, node),
     handOverKeys: ignore,

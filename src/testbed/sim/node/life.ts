@@ -54,7 +54,9 @@ export function startAgent(world: World, node: SimNode): void {
   if (timeline.nowMs > 0) world.note(`${node.name} agent starts (boot ${node.boot}, incarnation ${node.incarnation})`)
   if (node.disk.synced === undefined && node.lives === 1 && world.isGenesisMade)
     world.feed(node, { kind: 'genesis', membership: world.genesis })
-  world.feed(node, { kind: 'contained', level: node.guard, isVerified: true })
+  // As `runAgent` does.
+  const { target } = node.state.process.containment
+  if (target !== 'none') node.agent.guard.contain(target)
   startTicking(world, node, client)
 }
 
@@ -93,6 +95,8 @@ export function resetNode(world: World, node: SimNode, cause: ResetCause): void 
   node.isShuttingDown = false
   node.hasConsented = false
   node.guard = 'pause'
+  node.isKillOrdered = false
+  node.isHeld = true
   node.stuckUntilMs = -Infinity
   node.pausedUntilMs = -Infinity
   node.wellSinceMs = Infinity

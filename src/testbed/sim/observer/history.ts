@@ -2,9 +2,9 @@
 import { formatOf } from '../../../consensus/protocol/formats.ts'
 import { isMajority, memberOf, nodeVoter, votesOf } from '../../../consensus/protocol/membership.ts'
 import { hasPermit } from '../../../consensus/protocol/running.ts'
-import { longGraceOf } from '../world/array.ts'
+import { longGraceOf, mountsOn } from '../world/array.ts'
 import { readClock } from '../world/clock.ts'
-import { isAwake } from '../world/links.ts'
+import { isAwake, reachesApi } from '../world/links.ts'
 import type { NodeHistory } from '../world/observations.ts'
 import type { SimNode, World } from '../world/world.ts'
 import { groupAround } from './group.ts'
@@ -21,7 +21,7 @@ export function historyOf({ observer }: World, { index }: SimNode): NodeHistory 
     cutOffSinceMs: Infinity,
     unfencedAtMs: -Infinity,
     lapse: { sinceMs: -Infinity, untilMs: -Infinity },
-    grace: { life: 0, wantedMs: 0, sinceMs: Infinity, grantedMs: 0 },
+    grace: { life: 0, wantedMs: 0, sinceMs: Infinity, grantedMs: 0, mounts: new Map() },
   })
 }
 
@@ -69,12 +69,18 @@ function recordPeers(world: World, node: SimNode, history: NodeHistory): void {
   }
 }
 
+/** An agent with a permit looks at its volumes every 5 s (docs/protocol/containment.md). */
+const NOTICED_AFTER_MS = 5_200
+
 /** The grace period that the docs promise: a longer one counts once a majority of the nodes could ack it. */
 function recordGrace(world: World, node: SimNode, history: NodeHistory): void {
   const { nowMs } = world.timeline
   const { state } = node
   const membership = state?.durable.membership
-  if (history.grace.life !== node.life) history.grace = { life: node.life, wantedMs: 0, sinceMs: Infinity, grantedMs: 0 }
+  if (history.grace.life !== node.life) {
+    const inherited = mountsOn(world.array, node).map((mount) => [mount, { seenForMs: NOTICED_AFTER_MS, isAsked: false }] as const)
+    history.grace = { life: node.life, wantedMs: 0, sinceMs: Infinity, grantedMs: 0, mounts: new Map(inherited) }
+  }
   const { grace, lapse } = history
   // The period counts from the agent's last look at its permit.
   if (!membership || node.stoppedUntilMs > nowMs || !hasPermit(state, readClock(node.clock, nowMs))) {
@@ -84,8 +90,15 @@ function recordGrace(world: World, node: SimNode, history: NodeHistory): void {
     return
   }
   const format = formatOf(membership)
-  const hasMounts = world.array?.mounts.some((mount) => mount.node === node.index) === true
-  const longMs = format >= 4 ? longGraceOf(world.options) : undefined
+  const mounts = mountsOn(world.array, node).map((mount) => {
+    const known = grace.mounts.get(mount) ?? { seenForMs: 0, isAsked: false }
+    known.seenForMs += TURN_MS
+    known.isAsked ||= known.seenForMs >= NOTICED_AFTER_MS && reachesApi(world, node)
+    grace.mounts.set(mount, known)
+    return known
+  })
+  const hasMounts = mounts.some(({ seenForMs }) => seenForMs >= NOTICED_AFTER_MS)
+  const longMs = format >= 4 && mounts.every(({ isAsked }) => isAsked) ? longGraceOf(world.options) : undefined
   const wantedMs = hasMounts && format >= 3 ? (longMs ?? node.timings.unmountGraceMs) : 0
   const voters = node.wellSinceMs <= nowMs ? groupAround(world, node, membership, (sinceMs) => sinceMs <= nowMs)?.voters : undefined
   const isAcked = isMajority(votesOf(membership), (voter) => !voter.startsWith('witness/') && voters?.has(voter) === true)

@@ -27,11 +27,30 @@ export function noteKillDone(world: World, node: SimNode): void {
   if (lastFence && node.disk.how !== 'full') world.observer.killedFor.set(node.incarnation, lastFence)
 }
 
-/** Killing a paused workload is as harmful as killing a running one. */
+/** Killing a paused workload is as harmful as killing a running one. A kill is judged when it is ordered, because it is never taken back. */
+export function checkKillOrder(world: World, node: SimNode): void {
+  node.isKillOrdered = true
+  const copy = world.copies.find(({ node: at, state }) => at === node.index && (state === 'running' || state === 'paused'))
+  if (copy && !isUnderFence(world, node) && !isStopping(node))
+    violate(world, 'killed unfenced', `vm${copy.vm} is killed on ${node.name}, which is not fenced`)
+}
+
 export function checkKilled(world: World, copy: Copy, why: string): void {
   const node = world.nodes[copy.node]
-  if (node && why === 'contained' && !isUnderFence(world, node) && !isStopping(node))
-    violate(world, 'killed unfenced', `vm${copy.vm} was killed on ${node.name}, which is not fenced`)
+  if (node && why === 'contained' && !node.isKillOrdered)
+    violate(world, 'killed unfenced', `vm${copy.vm} was killed on ${node.name} without an order`)
+}
+
+/** The wait for the record of the reason, with a margin. */
+const RESET_WITHIN_MS = 200
+
+/** Without a working watchdog, nothing else stops a node that cannot be contained. A slow disk is no excuse, but a stalled agent is. */
+export function watchResetOrder(world: World, node: SimNode): void {
+  const { life, stoppedUntilMs } = node
+  world.timeline.in(RESET_WITHIN_MS, () => {
+    if (node.life === life && node.stoppedUntilMs === stoppedUntilMs)
+      violate(world, 'invariant', `${node.name} still runs ${RESET_WITHIN_MS} ms after its protocol ordered a reset`)
+  })
 }
 
 /** A pod may be deleted only while its node is fenced or in quarantine. */

@@ -174,6 +174,8 @@ function createNodes(options: WorldOptions, random: Random): SimNode[] {
         watchdogFiresAtMs: Infinity,
         watchdogRate: rate(),
         guard: 'none',
+        isKillOrdered: false,
+        isHeld: false,
         stuckUntilMs: -Infinity,
         wellSinceMs: 0,
         startedAtMs: 0,

@@ -1,5 +1,5 @@
 /** Makes a schedule from a seed: its world, its faults, and the adversary's strikes. The same seed gives the same schedule. */
-import { defaultTimings } from '../../../consensus/protocol/timings.ts'
+import { defaultTimings, type Timings } from '../../../consensus/protocol/timings.ts'
 import { absencesOf } from './absences.ts'
 import { withArray } from './array-worlds.ts'
 import { datastoreOf, withDatastore } from './datastore-worlds.ts'
@@ -27,6 +27,7 @@ import {
   isRecommended,
   LAST_WITHOUT,
   linstorWorldOf,
+  manyVolumesOf,
   racesOf,
   shortCutsOf,
   siteEventsOf,
@@ -87,8 +88,10 @@ function withKindsOfVms(schedule: Schedule): Schedule {
 /** @param isSteady members, versions and the two replicas of each volume stay as they are. */
 function draw(seed: number, profile: Drawn, isSteady: boolean, storageOf = storageWorldOf): Schedule {
   const random = randomFrom(Math.imul(seed, 7919) + (profile === 'hostile' ? 13 : 29))
+  const world = worldOf(seed, profile, random)
   const drawn = {
-    ...worldOf(seed, profile, random),
+    ...world,
+    timings: withHostDetection(seed, world.timings),
     ...(isRecommended(seed) && { isFreezeMode: true }),
     ...(isSteady ? {} : versionOf(seed)),
     ...failuresOf(seed, profile),
@@ -96,7 +99,7 @@ function draw(seed: number, profile: Drawn, isSteady: boolean, storageOf = stora
   const rooms = ['a', 'b', 'c'].slice(0, drawn.nodesOfRooms.length)
   const nodes = rooms.flatMap((room, r) => Array.from({ length: drawn.nodesOfRooms[r] ?? 0 }, (_, i) => `${room}${i + 1}`))
   const storage = isSteady ? undefined : storageOf(seed, nodes, drawn)
-  const options: WorldOptions = storage ? { ...drawn, storage, ...racesOf(seed) } : drawn
+  const options: WorldOptions = storage ? { ...drawn, storage, ...racesOf(seed), ...manyVolumesOf(seed, nodes, drawn, storage) } : drawn
   const startMs = random.between(2_000, 5_000)
   let untilMs = startMs + (profile === 'hostile' ? random.between(12_000, 50_000) : random.between(60_000, 240_000))
   // Some bugs show only after a long healthy period.
@@ -148,6 +151,13 @@ function draw(seed: number, profile: Drawn, isSteady: boolean, storageOf = stora
     finaleHow: profile === 'hostile' && random.chance(0.6) ? 'cut' : 'power',
   }
   return withEnding(isChanging ? withCopy(seed, nodes, schedule) : schedule, rooms, nodes, isSteady)
+}
+
+/** Some sites fence a dead host before `detectNodeMs`. The draws have their own random stream. */
+function withHostDetection(seed: number, timings: Timings): Timings {
+  const random = randomFrom(Math.imul(seed, 314_606_869) + 89)
+  if (seed <= LAST_WITHOUT || !random.chance(0.15)) return timings
+  return { ...timings, detectHostMs: random.chance(0.5) ? timings.permitMs : random.integer(timings.permitMs, timings.detectNodeMs) }
 }
 
 const failuresOf = (seed: number, profile: Drawn): Pick<WorldOptions, 'commandFailureRate'> =>

@@ -38,6 +38,36 @@ function withDisklessVms(seed: number, nodes: readonly string[], storage: Storag
   return { ...storage, volumes, isSpread: random.chance(0.5) }
 }
 
+const MANY_VMS = 40
+/** Such a schedule costs as much as ten others. */
+const MANY_VMS_SHARE = 0.01
+
+/** With 40 volumes, commands and reports queue up. The further VMs repeat the drawn layouts on other nodes of the same rooms. */
+export function manyVolumesOf(
+  seed: number,
+  nodes: readonly string[],
+  { vms, waveSize }: WorldOptions,
+  storage: StorageWorld,
+): Partial<WorldOptions> {
+  if (seed <= LAST_WITHOUT || !randomFrom(Math.imul(seed, 334_214_459) + 97).chance(MANY_VMS_SHARE)) return {}
+  const repeats = MANY_VMS / vms
+  const volumes = Array.from({ length: repeats }).flatMap((_, shift) => {
+    const shifted = (node: string): string => {
+      const room = nodes.filter((other) => isSameRoom(other, node))
+      return room[(room.indexOf(node) + shift) % room.length] ?? node
+    }
+    return storage.volumes.map(
+      ({ home, replicas, tieBreaker, moreDisks }): VolumePlan => ({
+        home: shifted(home),
+        replicas: replicas.map(shifted),
+        ...(tieBreaker !== undefined && { tieBreaker: shifted(tieBreaker) }),
+        ...(moreDisks && { moreDisks: moreDisks.map((disk) => disk.map(shifted)) }),
+      }),
+    )
+  })
+  return { vms: MANY_VMS, storage: { ...storage, volumes }, ...(waveSize !== undefined && { waveSize: waveSize * repeats }) }
+}
+
 /** Snapshots, migrations to any node, failed disks, and nodes whose replicas are rebuilt after their death. */
 export function siteEventsOf(
   seed: number,

@@ -81,10 +81,16 @@ export const createArray = ({ array, seed }: WorldOptions, names: readonly strin
     leader: { node: names.indexOf(array.homes[0] ?? ''), boot: 1, renewedAtMs: 0, isReleased: false },
   }
 
-export const dirtyMountsOn = (
-  array: SimArray | undefined,
-  { index, boot }: { readonly index: number; readonly boot: number },
-): readonly ArrayMount[] => array?.mounts.filter((mount) => mount.node === index && mount.boot === boot && mount.writer > 0) ?? []
+interface Boot {
+  readonly index: number
+  readonly boot: number
+}
+
+export const mountsOn = (array: SimArray | undefined, { index, boot }: Boot): readonly ArrayMount[] =>
+  array?.mounts.filter((mount) => mount.node === index && mount.boot === boot) ?? []
+
+export const dirtyMountsOn = (array: SimArray | undefined, node: Boot): readonly ArrayMount[] =>
+  mountsOn(array, node).filter(({ writer }) => writer > 0)
 
 /** The grace period of the site. As in the agent, only the default grows in freeze mode. */
 export const longGraceOf = ({ array, isFreezeMode, timings }: WorldOptions): number | undefined =>

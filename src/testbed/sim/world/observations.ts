@@ -1,5 +1,6 @@
 /** What the observer has seen so far: the true state of the world, never the agents' opinions. */
 import type { Membership } from '../../../consensus/protocol/membership.ts'
+import type { ArrayMount } from './array.ts'
 import type { MeshEnd } from './mesh.ts'
 
 export type Property =
@@ -40,7 +41,14 @@ export interface NodeHistory {
   /** Its latest time without a permit. */
   readonly lapse: { sinceMs: number; untilMs: number }
   /** The grace period for its open volumes, in one life of its agent. */
-  grace: { readonly life: number; wantedMs: number; sinceMs: number; grantedMs: number }
+  grace: {
+    readonly life: number
+    wantedMs: number
+    sinceMs: number
+    grantedMs: number
+    /** For how long the agent could see each mount, and whether it could then ask the API server about its pod. */
+    readonly mounts: Map<ArrayMount, { seenForMs: number; isAsked: boolean }>
+  }
 }
 
 /** One connection of a replica, in one life of its agent. */

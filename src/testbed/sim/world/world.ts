@@ -1,6 +1,5 @@
 /** The types of the simulated world. */
-import type { Agent, AgentGuard } from '../../../app/agent/agent.ts'
-import type { Guard } from '../../../app/agent/guard/guard.ts'
+import type { Agent } from '../../../app/agent/agent.ts'
 import type { Incarnation, NodeId, Room } from '../../../consensus/protocol/ids.ts'
 import type { Membership } from '../../../consensus/protocol/membership.ts'
 import type { ContainmentLevel } from '../../../consensus/protocol/process.ts'
@@ -19,8 +18,6 @@ import type { Network } from './network.ts'
 import type { Observations } from './observations.ts'
 import type { Timeline } from './timeline.ts'
 import type { SimWitness } from './witness.ts'
-
-export type SimAgent = Agent<AgentGuard & Pick<Guard, 'leave'>>
 
 export interface SimNode {
   readonly index: number
@@ -53,7 +50,7 @@ export interface SimNode {
   /** On its own clock; -Infinity: long before the run. */
   bootedAtMs: number
   /** Both are undefined while no agent runs. */
-  agent: SimAgent | undefined
+  agent: Agent | undefined
   state: State | undefined
   /** Stopped (SIGSTOP, swap, a slow hypervisor) until then, true ms. What reaches it meanwhile waits in `backlog`. */
   stoppedUntilMs: number
@@ -81,6 +78,10 @@ export interface SimNode {
   watchdogRate: number
   /** What the kernel enforces now (frozen cgroups outlive the agent). */
   guard: ContainmentLevel
+  /** The protocol has ordered a kill since the pods last resumed. */
+  isKillOrdered: boolean
+  /** The boot guard's mark that it has held every pod in this boot. */
+  isHeld: boolean
   /** Its agent closed the watchdog and ended in good order, and is not back yet. */
   hasConsented: boolean
   /** The boot in which, according to its Node, its agent exited and left the workloads running. */

@@ -16,6 +16,8 @@ import { planSurvivor } from '../../../domain/drbd/plan/survivor.ts'
 import { createNetwork, type Network } from '../link/network.ts'
 import { type DemoNode } from './node.ts'
 import { createRooms, type Rooms } from './rooms.ts'
+import { realPodHost } from '../../../domain/containment/pod-host.ts'
+import { realClock } from '../../../lib/time/clock.ts'
 
 const closers: (() => unknown)[] = []
 afterEach(async () => {
@@ -191,8 +193,14 @@ test('the agent’s plans take over an isolated room and bring it back without l
 
   createOwnPod(b.paths.kubelet)
   const containment = new Containment(
-    { form: 'processGroup', kubeletDirectory: b.paths.kubelet, cgroupRoot: '/sys/fs/cgroup', podUid: OWN_POD_UID, localDrivers: [] },
-    { killTimeoutMs: 10_000, lookEveryMs: 1000, nowMs, drbd: drbdB, onBreach: () => undefined },
+    realPodHost({
+      form: 'processGroup',
+      kubeletDirectory: b.paths.kubelet,
+      cgroupRoot: '/sys/fs/cgroup',
+      podUid: OWN_POD_UID,
+      localDrivers: [],
+    }),
+    { killTimeoutMs: 10_000, lookEveryMs: 1000, nowMs, drbd: drbdB, sleep: realClock.sleep, onBreach: () => undefined },
   )
   closers.push(() => containment.stop())
   const vm = { name: 'vm-1', vmiUid: 'vmi' }

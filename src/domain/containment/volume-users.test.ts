@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { usersOf } from './pods.ts'
+import { usersOf } from './volume-users.ts'
 
 function launchers() {
   const kubelet = mkdtempSync(join(tmpdir(), 'roomfence-users-'))

@@ -1,5 +1,5 @@
 import { expect, test, vi } from 'vitest'
-import { Demotion } from './pods.ts'
+import { Demotion } from './demotion.ts'
 
 test('after a verified demotion, DRBD is read again only when a Primary appears', async () => {
   const resources = [{ name: 'pvc-1', role: 'Secondary', connections: [] }]

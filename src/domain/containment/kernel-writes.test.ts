@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { KernelWrites } from './pods.ts'
+import { KernelWrites } from './kernel-writes.ts'
 
 const ofPod = [{ name: 'pvc-1', podUid: 'one' }]
 const staged = [{ name: 'pvc-1', podUid: undefined }]
