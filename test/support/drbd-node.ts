@@ -25,7 +25,7 @@ export function snapshotOf(resource: Resource, ...unlocked: readonly string[]): 
     fencing: unlocked.includes(peer) ? 'dont-care' : 'resource-and-stonith',
     paths: [{ local: { address: '192.0.2.10', port: 7000 }, remote: { address: `192.0.2.${peerNodeId}`, port: 7000 } }],
   }))
-  const shown = [{ name: resource.name, onSuspendedPrimaryOutdated: 'force-secondary', quorum: 'off', connections }]
+  const shown = [{ name: resource.name, onSuspendedPrimaryOutdated: 'disconnect', quorum: 'off', connections }]
   return { kind: 'known', readAtMs: 0, shownAtMs: 0, resources: [resource], shown, usermodeHelper: 'disabled', problems: [] }
 }
 

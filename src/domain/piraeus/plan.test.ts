@@ -79,6 +79,7 @@ test("the site's fields stay, its patches come first, and the manifest keeps its
       { name: 'DrbdOptions/Net/tls', value: 'yes' },
       { name: 'DrbdOptions/Net/fencing', value: 'resource-and-stonith' },
       { name: 'DrbdOptions/Resource/quorum', value: 'off' },
+      { name: 'DrbdOptions/Resource/on-suspended-primary-outdated', value: 'disconnect' },
     ],
   })
 })

@@ -56,6 +56,7 @@ const NETWORK_CHANGES =
   'Until they run again, VMs that lose quorum or have no replica on their node stall. They then use TCP ports 3366, 3367 and 7000 to 7999 of the hosts.'
 const FREEZE_EFFECT =
   "Freeze mode replaces DRBD's quorum and the HA controller: a writer that loses its peer waits for the agents. No VM restarts."
+const DEMOTION_EFFECT = 'DRBD no longer demotes a frozen writer by itself. No VM restarts.'
 const RESYNC_EFFECT = "DRBD 9.3's resync-without-replication is off for each volume once it reconnects. No VM restarts."
 
 const restartEffect = (workload: ApiObject): string =>
@@ -131,6 +132,7 @@ function effectsOf(piraeus: Piraeus, satellites: readonly PlannedObject[], { roo
     ...new Set(restarted.flatMap((one) => (componentOf(one) === 'linstor-satellite' ? [] : restartEffect(one)))),
     ...(addsSafeResync(piraeus) ? [RESYNC_EFFECT] : []),
     ...(mayFreeze && !hasFreezeMode(piraeus.cluster) ? [FREEZE_EFFECT] : []),
+    ...(mayFreeze && !hasProperty(piraeus.cluster, NO_DEMOTION) ? [DEMOTION_EFFECT] : []),
   ]
 }
 
@@ -166,6 +168,8 @@ export function planPiraeus(piraeus: Piraeus, options: PlanOptions): Plan {
 
 const FENCING = { name: 'DrbdOptions/Net/fencing', value: 'resource-and-stonith' }
 const PROPERTIES = [FENCING, { name: 'DrbdOptions/Net/ping-int', value: '1' }, { name: 'DrbdOptions/Resource/quorum', value: 'off' }]
+/** The operator's default lets DRBD demote a frozen writer, which acknowledges its writes without storing them. */
+const NO_DEMOTION = { name: 'DrbdOptions/Resource/on-suspended-primary-outdated', value: 'disconnect' }
 const HA_CONTROLLER = ['spec', 'highAvailabilityController', 'enabled']
 
 const hasProperty = (cluster: ApiObject, { name, value }: typeof FENCING): boolean =>
@@ -189,7 +193,8 @@ function withProperties(cluster: ApiObject, wanted: readonly (typeof FENCING)[])
   return withField(cluster, ['spec', 'properties'], properties)
 }
 
-const withFreezeMode = (cluster: ApiObject): ApiObject => withField(withProperties(cluster, PROPERTIES), HA_CONTROLLER, false)
+const withFreezeMode = (cluster: ApiObject): ApiObject =>
+  withField(withProperties(cluster, [...PROPERTIES, NO_DEMOTION]), HA_CONTROLLER, false)
 
 const addsSafeResync = (piraeus: Piraeus): boolean => !hasProperty(piraeus.cluster, SAFE_RESYNC) && knowsSafeResync(linstorVersion(piraeus))
 

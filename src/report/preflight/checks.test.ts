@@ -15,7 +15,6 @@ function volume(change: Readonly<Record<string, string>> = {}, nodes: readonly s
   const options: Readonly<Record<string, string>> = {
     ...frozen,
     'PeerDevice/resync-without-replication': 'no',
-    'Resource/on-suspended-primary-outdated': 'force-secondary',
     ...change,
   }
   return {
@@ -123,6 +122,11 @@ const spoiled: Readonly<Record<string, readonly [level: 'warn' | 'fail', change:
     'warn',
     { linstor: linstor(volume({ 'Resource/quorum': 'majority' })) },
     'pvc-1: quorum is majority, with the tie-breaker in a: without that room',
+  ],
+  DrbdDemotesWriters: [
+    'warn',
+    { linstor: linstor(volume({ 'Resource/on-suspended-primary-outdated': 'force-secondary' })) },
+    'pvc-1: on-suspended-primary-outdated is force-secondary',
   ],
   SlowReconnect: ['warn', { linstor: linstor(volume({ 'Net/ping-int': '10' })) }, 'pvc-1: ping-int is 10, better 1'],
   ResyncWithoutReplication: [

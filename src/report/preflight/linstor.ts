@@ -350,14 +350,19 @@ export const linstorChecks: readonly Check<Cluster>[] = [
     if (quorum !== 'off') return warn(`quorum is ${quorum}${effect}`, next)
     return !isQuorumFixed && warn('quorum is automatic: LINSTOR turns it on at the next diskless attach', next)
   }),
-  checkEach('SlowReconnect', 'DRBD notices a lost peer within a second, and reconnects by itself', (resource, { rooms }) => {
+  checkEach('SlowReconnect', 'DRBD notices a lost peer within a second, and reconnects by itself', (resource, { rooms }) =>
+    wrongOptions(resource, pairsOf(resource, rooms, true), { 'ping-int': '1', 'rr-conflict': 'retry-connect' }, 'better'),
+  ),
+  checkEach('DrbdDemotesWriters', 'DRBD does not demote a frozen writer by itself', (resource, { rooms }) => {
     const option = 'Resource/on-suspended-primary-outdated'
-    const found = resource.optionOf(option) ?? 'not set'
-    return [
-      wrongOptions(resource, pairsOf(resource, rooms, true), { 'ping-int': '1', 'rr-conflict': 'retry-connect' }, 'better'),
-      found !== 'force-secondary' &&
-        warn(`on-suspended-primary-outdated is ${found}, better force-secondary`, setOnController(option, 'force-secondary')),
-    ]
+    return (
+      usesFreezeMode(resource, rooms) &&
+      resource.optionOf(option) === 'force-secondary' &&
+      warn(
+        'on-suspended-primary-outdated is force-secondary: DRBD can acknowledge the frozen writes of a running VM, and then drop them',
+        setOnController(option, 'disconnect'),
+      )
+    )
   }),
   // LINSTOR's API does not tell the version of DRBD, so this also warns before 9.3.
   checkEach('ResyncWithoutReplication', 'DRBD replicates writes during a resync', resyncFindings),

@@ -39,7 +39,7 @@ function resourceFile(volume: Volume, { diskless, allowsTwoPrimaries }: Resource
   // Without c-max-rate, DRBD exceeds resync-rate as soon as its requests are answered.
   const rate = `${Math.ceil(RESYNC_KIB_A_SECOND / stretched(1))}k`
   return `resource ${volume.name} {
-    options { quorum off; on-no-data-accessible suspend-io; on-suspended-primary-outdated force-secondary; }
+    options { quorum off; on-no-data-accessible suspend-io; on-suspended-primary-outdated disconnect; }
     net { fencing resource-and-stonith; rr-conflict retry-connect; verify-alg crc32c; allow-two-primaries ${allowsTwoPrimaries ? 'yes' : 'no'};
       ping-int ${Math.ceil(stretched(1))}; ping-timeout ${Math.ceil(stretched(5))}; }
     disk { resync-without-replication no; c-plan-ahead 0; resync-rate ${rate}; c-max-rate ${rate}; }

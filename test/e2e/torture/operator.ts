@@ -48,7 +48,7 @@ export async function reconnect({ guests, linstor, signal }: Site, volume: Volum
   const { name, replicas } = volume
   for (const node of linstor.nodesOf(volume)) {
     // A diskless resource can keep a data generation that no replica has.
-    const reset = replicas.includes(node) ? '' : `drbdsetup down ${name} ||`
+    const reset = replicas.includes(node) ? '' : `drbdsetup secondary --force ${name}; sleep 1; drbdsetup down ${name} ||`
     await guests.shell(node, `${reset} drbdadm -c /run/${name}.res disconnect --force ${name}`, signal).catch(() => undefined)
   }
   for (const node of linstor.nodesOf(volume)) linstor.adjust(node, [volume])

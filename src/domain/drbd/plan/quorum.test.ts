@@ -18,7 +18,7 @@ function made(name: string): Resource {
 }
 const shownAs = ({ name, connections }: Resource, quorum: string | undefined): ShownResource => ({
   name,
-  onSuspendedPrimaryOutdated: 'force-secondary',
+  onSuspendedPrimaryOutdated: 'disconnect',
   quorum,
   connections: connections.map(({ peer, peerNodeId }) => ({
     peer,

@@ -22,7 +22,7 @@ const survivorSecondary = recorded('survivor-secondary.status-9.22.txt')
 
 const shownAs = (resource: Resource, fencing: string): ShownResource => ({
   name: resource.name,
-  onSuspendedPrimaryOutdated: 'force-secondary',
+  onSuspendedPrimaryOutdated: 'disconnect',
   quorum: 'off',
   connections: resource.connections.map(
     ({ peer, peerNodeId }): ShownConnection => ({

@@ -101,9 +101,10 @@ function reasonsOf({ peer }: Connection, options: ShownConnection | undefined): 
 
 function warningsOf(shown: ShownResource | undefined, replicas: readonly Connection[], hasFreezeMode: boolean): string[] {
   const warnings: string[] = []
-  const outdated = shown?.onSuspendedPrimaryOutdated
-  if (outdated !== 'force-secondary')
-    warnings.push(`on-suspended-primary-outdated is ${outdated ?? 'not shown'}, but should be force-secondary`)
+  if (hasFreezeMode && shown?.onSuspendedPrimaryOutdated === 'force-secondary')
+    warnings.push(
+      'on-suspended-primary-outdated is force-secondary, so DRBD can acknowledge the frozen writes of a running VM and then drop them. roomfence check --pre prints the command that sets disconnect',
+    )
   // Without freeze mode, quorum is the only protection.
   if (hasFreezeMode && shown?.quorum !== undefined && shown.quorum !== 'off')
     warnings.push(

@@ -38,7 +38,7 @@ const known = (resource: Resource, readAtMs = 0): KnownDrbd => ({
 })
 const shownOf = ({ name: shown, connections }: Resource): ShownResource => ({
   name: shown,
-  onSuspendedPrimaryOutdated: 'force-secondary',
+  onSuspendedPrimaryOutdated: 'disconnect',
   quorum: 'off',
   connections: connections.map(({ peer, peerNodeId }) => ({
     peer,

@@ -138,7 +138,7 @@ describe('freeze mode', () => {
   test('a frozen Primary is demoted and overwritten by a winner that wrote, and with default policies both stay StandAlone', async () => {
     for (const policies of ['force', 'default'] as const) {
       const { network, a, b } = await pair(
-        policies === 'force' ? {} : { onSuspendedPrimaryOutdated: 'disconnect', rrConflict: 'disconnect' },
+        policies === 'force' ? { onSuspendedPrimaryOutdated: 'force-secondary' } : { rrConflict: 'disconnect' },
       )
       const device = await open(a)
       await written(device, 'one')

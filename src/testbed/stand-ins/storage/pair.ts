@@ -51,7 +51,7 @@ export async function pairReplicas(network: Network, options: PairOptions): Prom
     minor: options.minor,
     freeze: options.freeze,
     allowTwoPrimaries: options.allowTwoPrimaries ?? false,
-    onSuspendedPrimaryOutdated: options.onSuspendedPrimaryOutdated ?? ('force-secondary' as const),
+    onSuspendedPrimaryOutdated: options.onSuspendedPrimaryOutdated ?? ('disconnect' as const),
     rrConflict: options.rrConflict ?? ('retry-connect' as const),
     pingIntMs: options.pingIntMs ?? 1000,
     pingTimeoutMs: options.pingTimeoutMs ?? 500,

@@ -27,7 +27,7 @@ volume() {
   cat <<END
 cat >$name.res <<RES
 resource $name {
-  options { quorum $quorum; on-no-quorum suspend-io; on-no-data-accessible suspend-io; on-suspended-primary-outdated force-secondary; }
+  options { quorum $quorum; on-no-quorum suspend-io; on-no-data-accessible suspend-io; on-suspended-primary-outdated disconnect; }
   net { fencing $fencing; ping-int $ping_int; ping-timeout $ping_timeout; rr-conflict retry-connect; }
 END
   for peer; do
