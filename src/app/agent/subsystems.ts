@@ -183,6 +183,7 @@ const reasons: Readonly<Record<Alarm['kind'], string>> = {
   'replica-skipped': 'ReplicaSkipped',
   'replicas-differ': 'ReplicasDiffer',
   'resync-stuck': 'ResyncStuck',
+  'connection-refused': 'ConnectionRefused',
 }
 
 /** Writes one Event per kind and peer, because hundreds of alarms may occur at once. */

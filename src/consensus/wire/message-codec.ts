@@ -288,7 +288,7 @@ function readEntries(from: ByteReader): readonly StorageEntry[] {
 }
 
 function writeRepair(out: ByteWriter, { repair = {}, resync }: StorageEntry): void {
-  const { suspicion, accusation, isChosen = false, hasMarks = false, hasMissedNothing = false, isIncomplete = false } = repair
+  const { suspicion, accusation, isChosen = false, hasMarks = false, hasMissedNothing = false, isIncomplete = false, priority } = repair
   const states = [suspicion === 'marks' || suspicion === 'copying', suspicion === 'full' || suspicion === 'copying']
   out.short(
     flagsOf(
@@ -300,8 +300,10 @@ function writeRepair(out: ByteWriter, { repair = {}, resync }: StorageEntry): vo
       hasMissedNothing,
       resync !== undefined,
       isIncomplete,
+      priority !== undefined,
     ),
   )
+  if (priority !== undefined) out.real(priority)
   if (resync === undefined) return
   out.real(resync.leftKib)
   out.count(resync.kibPerSecond ?? -1)
@@ -316,6 +318,7 @@ function readRepair(from: ByteReader): Pick<StorageEntry, 'repair' | 'resync'> {
     ...(flag(5) && { hasMarks: true }),
     ...(flag(6) && { hasMissedNothing: true }),
     ...(flag(8) && { isIncomplete: true }),
+    ...(flag(9) && { priority: from.real() }),
   }
   if (!flag(7)) return { repair }
   const [leftKib, kibPerSecond] = [atLeast(from.real(), 0), atLeast(from.count(), -1)]

@@ -56,6 +56,8 @@ export interface StorageEntry {
     readonly hasMarks?: true
     /** This writer lost the peer, has it again, and has acknowledged no write in between. */
     readonly hasMissedNothing?: true
+    /** The priority of this writer's pods, while some replica is suspect. The default is 0. */
+    readonly priority?: number
   }
   /** Format 6. This replica is the target of a resync from the peer. Without a rate, that is paused or has just begun. */
   readonly resync?: { readonly leftKib: number; readonly kibPerSecond?: number }

@@ -103,6 +103,8 @@ export interface PeerSignals {
   readonly resyncedFrom?: number
   /** The peer is UpToDate again, and I/O has been suspended for as long as it was not. DRBD sends every write to an UpToDate peer. */
   readonly returnedInTime?: number | undefined
+  /** This end closed the connection while it was up, usually for a command, and has not opened it since. */
+  readonly closedWhileUp?: number | undefined
   /** An online verify began. */
   readonly verified?: number
 }

@@ -57,22 +57,27 @@ test('reports what is wrong with each configuration', async () => {
       warn pvc-plain, pvc-zoned: a VM on a node without a replica can leave the replica in its own room behind
       warn pvc-plain: quorum is majority, with the tie-breaker in room-a: without that room, the other room's writers wait for the fence
       warn pvc-zoned: quorum is automatic: LINSTOR turns it on at the next diskless attach
+      warn pvc-plain, pvc-zoned: on-suspended-primary-outdated is force-secondary: DRBD can acknowledge the frozen writes of a running VM, and then drop them
       warn pvc-plain, pvc-zoned: resync-without-replication is not set, so on DRBD 9.3 a resync can miss a write of a diskless VM
     3-as-documented
       warn pvc-plain, pvc-zoned: a VM on a node without a replica can leave the replica in its own room behind
+      warn pvc-plain, pvc-zoned: on-suspended-primary-outdated is force-secondary: DRBD can acknowledge the frozen writes of a running VM, and then drop them
       warn pvc-plain, pvc-zoned: resync-without-replication is not set, so on DRBD 9.3 a resync can miss a write of a diskless VM
     4-overridden-on-definitions
       warn pvc-plain: fencing is dont-care, must be resource-and-stonith
       warn pvc-zoned: protocol is B, must be C
       warn pvc-zoned: a VM on a node without a replica can leave the replica in its own room behind
+      warn pvc-zoned: on-suspended-primary-outdated is force-secondary: DRBD can acknowledge the frozen writes of a running VM, and then drop them
       warn pvc-plain, pvc-zoned: resync-without-replication is not set, so on DRBD 9.3 a resync can miss a write of a diskless VM
     5-controller-only
       warn plain: this resource group may put all replicas of a new volume into one room
+      warn pvc-plain, pvc-zoned: on-suspended-primary-outdated is force-secondary: DRBD can acknowledge the frozen writes of a running VM, and then drop them
       warn pvc-plain, pvc-zoned: resync-without-replication is not set, so on DRBD 9.3 a resync can miss a write of a diskless VM
     6-room-b-offline
       warn autoq, client: LINSTOR does not know the replica on b1
       warn autoq, client: a VM on a node without a replica can leave the replica in its own room behind
       warn autoq: quorum is majority: without that room, the other room's writers wait for the fence
+      warn autoq, client: on-suspended-primary-outdated is force-secondary: DRBD can acknowledge the frozen writes of a running VM, and then drop them
       warn autoq, client: resync-without-replication is not set, so on DRBD 9.3 a resync can miss a write of a diskless VM
     7-evicted
       warn autoq, client: replicas in room-a alone
@@ -81,12 +86,14 @@ test('reports what is wrong with each configuration', async () => {
       warn b2 gets no replica, and loses those that it had: it was evicted or evacuated
       warn autoq, client: a VM on a node without a replica can leave the replica in its own room behind
       warn autoq: quorum is majority: without that room, the other room's writers wait for the fence
+      warn autoq, client: on-suspended-primary-outdated is force-secondary: DRBD can acknowledge the frozen writes of a running VM, and then drop them
       warn autoq, client: resync-without-replication is not set, so on DRBD 9.3 a resync can miss a write of a diskless VM
     8-as-documented-1.29.1
       warn plain: this resource group may put all replicas of a new volume into one room
       warn pvc-plain, pvc-zoned: a VM on a node without a replica can leave the replica in its own room behind
       warn pvc-plain: quorum is majority, with the tie-breaker in room-a: without that room, the other room's writers wait for the fence
       warn pvc-zoned: quorum is automatic: LINSTOR turns it on at the next diskless attach
+      warn pvc-plain, pvc-zoned: on-suspended-primary-outdated is force-secondary: DRBD can acknowledge the frozen writes of a running VM, and then drop them
       warn pvc-plain, pvc-zoned: resync-without-replication is not set, so on DRBD 9.3 a resync can miss a write of a diskless VM"
   `)
 })

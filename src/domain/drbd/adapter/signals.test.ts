@@ -40,7 +40,10 @@ test('no disk rises if the writer reconnects first', () => {
 })
 
 test('a writer that stayed frozen clears the replica that rose', () => {
-  expect(signalsIn('short-cut-stuck')).toMatchObject({ b1: ['disturbed', 'raisedOwnDisk a2'], a2: ['disturbed', 'returnedInTime b1'] })
+  expect(signalsIn('short-cut-stuck')).toMatchObject({
+    b1: ['disturbed', 'raisedOwnDisk a2'],
+    a2: ['closedWhileUp a1', 'disturbed', 'returnedInTime b1'],
+  })
 })
 
 test.each([
@@ -73,4 +76,13 @@ test('a detach is a disturbance at both ends', () => {
 test('a resync of no block is no copy', () => {
   const empty = 'change peer-device name:v0a1 peer-node-id:1 volume:0 replication:SyncTarget out-of-sync:0'
   expect(signalsIn('marked-copy', empty)['a1']).toEqual([])
+})
+
+test('a connection counts as closed by a command only if it was up, and until it is opened again', () => {
+  const isClosed = (...states: readonly string[]) =>
+    signalsIn('marked-copy', states.map((state) => `change connection name:v0a1 peer-node-id:1 connection:${state}\n`).join(''))[
+      'a1'
+    ]?.includes('closedWhileUp b1')
+  const closing = ['Disconnecting', 'StandAlone']
+  expect([isClosed(...closing), isClosed('Connecting', ...closing), isClosed(...closing, 'Connecting')]).toEqual([true, false, false])
 })

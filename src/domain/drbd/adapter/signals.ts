@@ -128,6 +128,8 @@ export class SignalDetector {
     const isChanged = verb === 'change' && state !== undefined && (state === 'Connected') !== (connection.get('connection') === 'Connected')
     if (isChanged && connection.get('role') === 'Primary') this.#signal(followed, 'disturbed')
     if (isChanged && role === 'Primary') followed.newPrimary = peer
+    if (isChanged && (state === 'Disconnecting' || state === 'StandAlone')) this.#peerSignal(followed, peer, 'closedWhileUp')
+    if (state === 'Connecting') peer.signals = { ...peer.signals, closedWhileUp: undefined }
     if (state !== undefined) connection.set('connection', state)
     if (role !== undefined) connection.set('role', role)
   }

@@ -1,6 +1,6 @@
 /** The one rule for whether a DRBD peer may connect, and the commands that follow from it (docs/protocol/freeze-mode.md, "Connections"). Pure. */
 import type { DrbdCommand, NextStep } from '../commands.ts'
-import { type Connection, isConnectedTo, type Resource } from '../model.ts'
+import { type Connection, isConnectedTo, isDiskless, isDisklessPeer, type Resource } from '../model.ts'
 
 /** Everything that the rule depends on. Sets hold node names. */
 export interface ConnectionView {
@@ -16,7 +16,7 @@ export interface ConnectionView {
   readonly rejoining: ReadonlySet<string>
   /** On a node without a disk: un-fenced peers that it disconnected for their fence, and whose replica may be stale. */
   readonly unreadable: ReadonlySet<string>
-  /** Replicas that must not connect before the writer has (hold.ts). */
+  /** Peers that must not connect before the writer has a complete replica (hold.ts). */
   readonly held: ReadonlySet<string>
   /** Nodes that cannot be a frozen Primary from before a fence. */
   readonly confirmedSecondary: ReadonlySet<string>
@@ -24,8 +24,12 @@ export interface ConnectionView {
   readonly touched: ReadonlySet<string>
   /** Peers that this node left for a shutdown that was cancelled, and peers that an un-fence of either end has brought back. */
   readonly returning: ReadonlySet<string>
+  /** Peers that this agent connected, and has not disconnected since. */
+  readonly ordered: ReadonlySet<string>
   /** Peers that this agent connected a moment ago. If such a connection is StandAlone, DRBD has refused it. */
   readonly tried: ReadonlySet<string>
+  /** On a diskless writer that has lost all replicas: those that it wrote to last. DRBD thaws it as soon as they are back. */
+  readonly thawing: ReadonlySet<string>
   /** On a fenced node: survivors whose replica replaces whatever was written here alone. */
   readonly newest: ReadonlySet<string>
   /** The operator who accepted this replica under the present fences. */
@@ -58,6 +62,15 @@ export const connectionsToBe = (state: 'disconnected' | 'connected', view: Conne
 
 export type ConnectionCommand = Extract<DrbdCommand, { kind: 'connect' | 'disconnect-force' }>
 
+/** A replica that connects after the thaw misses every write in between. It gets the time of one attempt. */
+function goesFirst(view: ConnectionView, connection: Connection): boolean {
+  const { peer, connectionState } = connection
+  if (view.thawing.has(peer) || isDisklessPeer(connection) || targetState(view, peer) !== 'connected') return false
+  return connectionState === 'StandAlone'
+    ? view.confirmedSecondary.has(peer) && !view.ordered.has(peer)
+    : connectionState !== 'Connected' && view.tried.has(peer)
+}
+
 /** The step towards the wanted state of a connection, or undefined if it needs none. */
 export function planConnection(
   view: ConnectionView,
@@ -76,8 +89,12 @@ export function planConnection(
   if (view.tried.has(peer))
     return {
       kind: 'wait',
-      reason: `DRBD refuses to connect ${peer}: both replicas were written, and one must discard its changes (split brain; see docs/runbook.md)`,
+      reason: isDiskless(view.resource)
+        ? `DRBD refuses the replica on ${peer}: the two have different data generations (docs/drbd-repairs.md#a-refused-connection)`
+        : `DRBD refuses to connect ${peer}: both replicas were written, and one must discard its changes (split brain; see docs/runbook.md)`,
     }
+  const first = view.thawing.has(peer) ? view.resource.connections.find((one) => goesFirst(view, one)) : undefined
+  if (first) return { kind: 'wait', reason: `${first.peer} connects first, because the writer resumes as soon as ${peer} does` }
   const isGivingUp = view.newest.has(peer)
   const why = isGivingUp ? `${peer} has the newest data, so writes that only this node has are discarded` : `${peer} may replicate again`
   return { kind: 'run', command: { kind: 'connect', ...target, isGivingUp }, why }

@@ -2,19 +2,23 @@
 import { expect, test } from 'vitest'
 import { snapshotOf } from '../../../../test/support/drbd-node.ts'
 import { AWAY, type End, volumeWith, WRITER } from '../../../../test/support/repair-readings.ts'
+import { storageEntry } from '../../../../test/support/storage-entry.ts'
 import { remembered } from '../../../../test/support/survivor-views.ts'
+import type { StorageEntry } from '../../../consensus/wire/storage-report.ts'
 import { MAX_HOLD_MS } from '../times.ts'
 import { heldPeers, type HoldFacts, planHold } from './hold.ts'
 
 const cutOff = (own: Parameters<typeof volumeWith>[1] = {}, ends: Readonly<Record<string, End>> = {}) =>
   volumeWith({ a1: AWAY, a2: { ...WRITER, ...AWAY }, ...ends }, own)
-const memoryAt = (lostAtMs: number) => new Map([...remembered(['a1'], { lostAtMs }), ...remembered(['a2'], { lostAtMs, wasPrimary: true })])
+const memoryAt = (lostAtMs: number) =>
+  new Map([...remembered(['a1'], { lostAtMs }), ...remembered(['a2'], { lostAtMs, primaryInEpoch: 3 })])
 const facts: HoldFacts = {
   resource: cutOff(),
   shown: snapshotOf(cutOff()).shown[0],
   memory: memoryAt(1_000),
   isVoter: () => true,
-  learnedAtMs: 0,
+  lastFence: 3,
+  reportOf: () => undefined,
   nowMs: 1_000,
 }
 
@@ -30,20 +34,19 @@ test.each<[string, Partial<HoldFacts>]>([
   ['the disk is Outdated', { resource: cutOff({ disk: 'Outdated' }) }],
   ['the disk is Inconsistent', { resource: cutOff({ disk: 'Inconsistent' }) }],
   ['the time limit has passed', { nowMs: 1_000 + MAX_HOLD_MS }],
-  ['a new epoch has begun', { learnedAtMs: 1_001 }],
+  ['any node has been fenced since', { lastFence: 4 }],
   ['the peers are fenced', { isVoter: () => false }],
-  ['an earlier process saw the loss', { memory: memoryAt(-Infinity) }],
+  ['no agent saw the loss, or the node has booted since', { memory: memoryAt(-Infinity) }],
   ['the diskless node was not writing', { memory: remembered(['a1', 'a2'], { lostAtMs: 1_000 }) }],
   ['the volume has no freeze mode', { shown: snapshotOf(cutOff(), 'a1', 'a2').shown[0] }],
 ])('nothing is held if %s', (_, change) => {
   expect(heldPeers({ ...facts, ...change }).size).toBe(0)
 })
 
-test('a writer without any replica keeps an incomplete one disconnected until it has a complete one', () => {
-  const held = (a1: End) => {
-    const resource = volumeWith({ a1, b1: { ...AWAY, peerDiskState: 'Inconsistent' } }, { role: 'Primary', disk: 'Diskless' })
-    return [...heldPeers({ ...facts, resource, shown: snapshotOf(resource).shown[0] })]
-  }
-  expect([held(AWAY), held({})]).toEqual([['b1'], []])
-  expect(planHold(volumeWith({ b1: AWAY }, { role: 'Primary', disk: 'Diskless' }), new Set(['b1']))).toBeUndefined()
+test.each(['Inconsistent', 'Attaching'] as const)('a replica that is %s keeps the writer out until its source has met that', (disk) => {
+  const held = (report: readonly StorageEntry[] | undefined, a1: End = {}) => [
+    ...heldPeers({ ...facts, resource: cutOff({ disk }, { a1 }), reportOf: (peer) => (peer === 'a1' ? report : undefined) }),
+  ]
+  const [apart, together] = [false, true].map((isConnected) => [storageEntry('a2', { isConnected })])
+  expect([held(apart), held(together), held(undefined), held(apart, AWAY)]).toEqual([['a2'], [], [], []])
 })

@@ -16,7 +16,7 @@ import {
 } from './diskless-peers.ts'
 import type { ShownResource } from '../adapter/show.ts'
 import { planHold } from './hold.ts'
-import { planCopy, planReads, planReconnect } from './repair.ts'
+import { planCopy, planReads, planReconnect, planRetry } from './repair.ts'
 import { readAtMsOf } from '../adapter/snapshot.ts'
 import type { SurvivorView } from './survivor-view.ts'
 import { doubtAboutData, planPromotion, planSurvivor } from './survivor.ts'
@@ -25,7 +25,7 @@ import { leavingNodes } from '../site/reports.ts'
 import { connectionView, holdOf, repairView, type PlanFacts, reportOn, survivorView } from './views.ts'
 
 export function nextStep(facts: PlanFacts, snapshot: KnownDrbd, resource: Resource): NextStep {
-  const { state, stalls, copies, nowMs } = facts
+  const { state, stalls, refusals, copies, nowMs } = facts
   const { membership } = state.durable
   if (state.process.broken) return { kind: 'wait', reason: 'this agent has an internal error and must be restarted' }
   if (!membership || !isReliable(state)) return { kind: 'wait', reason: 'the current membership is not saved yet' }
@@ -36,8 +36,14 @@ export function nextStep(facts: PlanFacts, snapshot: KnownDrbd, resource: Resour
   const reads = planReads(view, step.kind === 'run' && step.command.kind === 'resume-io')
   // Only the cut of a fenced peer and a demotion are more urgent.
   if (step.kind === 'run' && (!reads || step.command.kind === 'disconnect-force' || step.command.kind === 'secondary-force')) return step
+  const held = holdOf(facts, membership, resource)
+  const mayConnect = (peer: string): boolean =>
+    !held.has(peer) && !facts.tried.has(peer) && targetState(connectionView(facts, membership, resource), peer) === 'unchanged'
   const repair =
-    reads ?? planHold(resource, holdOf(facts, membership, resource)) ?? planReconnect(resource, stalls, nowMs) ?? (copies && planCopy(view))
+    reads ??
+    planHold(resource, held) ??
+    planReconnect(resource, stalls, nowMs) ??
+    (copies && (planRetry(resource, refusals, mayConnect, nowMs) ?? planCopy(view)))
   return repair ? { ...repair, isFree: isFree(step) } : step
 }
 

@@ -1,9 +1,10 @@
-/** The commands that protect and repair a suspect replica, and that end a stalled resync (docs/protocol/suspect-replicas.md). Pure. */
+/** The commands that protect and repair a suspect replica, and that end a stalled resync or a refusal (docs/protocol/suspect-replicas.md). Pure. */
 import type { Need, StorageEntry } from '../../../consensus/wire/storage-report.ts'
 import type { ShownResource } from '../adapter/show.ts'
 import type { NextStep } from '../commands.ts'
 import { type Connection, hasDisk, isConnectedUpToDate, isDiskless, isSkippedPeer, markedKib, type Resource } from '../model.ts'
 import { isFreezing, optionsOf } from '../volume/freeze-mode.ts'
+import { isRetryDue, type Refusals } from '../volume/refusals.ts'
 import { accusationIn } from '../volume/suspicion.ts'
 import { needsReconnect, type Stalls } from '../volume/stalls.ts'
 
@@ -128,5 +129,19 @@ export function planReconnect(resource: Resource, stalls: Stalls, nowMs: number)
     kind: 'run',
     command: { kind: 'disconnect-force', resource: resource.name, peer, peerNodeId },
     why: `the resync with ${peer} does not begin`,
+  }
+}
+
+/** @param mayConnect no fence and no hold keeps that peer out */
+export function planRetry(resource: Resource, refusals: Refusals, mayConnect: (peer: string) => boolean, nowMs: number): Run | undefined {
+  const isDue = ({ peer, connectionState }: Connection): boolean =>
+    connectionState === 'StandAlone' && isRetryDue(refusals.get(peer), nowMs) && mayConnect(peer)
+  const refused = resource.connections.find(isDue)
+  if (refused === undefined) return undefined
+  const { peer, peerNodeId } = refused
+  return {
+    kind: 'run',
+    command: { kind: 'connect', resource: resource.name, peer, peerNodeId },
+    why: `DRBD gave up the connection to ${peer} after a failed handshake`,
   }
 }

@@ -23,7 +23,7 @@ const recorded = (name: string): Resource => {
 const frozenPrimary = recorded('frozen-primary.status-9.22.txt')
 const shownAs = (resource: Resource, fencing: string): ShownResource => ({
   name: resource.name,
-  onSuspendedPrimaryOutdated: 'force-secondary',
+  onSuspendedPrimaryOutdated: 'disconnect',
   quorum: 'off',
   connections: resource.connections.map(
     ({ peer, peerNodeId }): ShownConnection => ({
@@ -91,7 +91,9 @@ describe('in any state, a planner', () => {
       provedStopped: nodes,
       confirmedSecondary: nodes,
       touched: nodes,
+      ordered: nodes,
       tried: nodes,
+      thawing: fc.constant(new Set<string>()),
       unlocked: nodes,
       members: fc.oneof(fc.constant(new Set(peers)), nodes),
       memory: fc

@@ -23,6 +23,7 @@ import type { SurvivorView } from './survivor-view.ts'
 import { suspectPeers } from '../volume/accusations.ts'
 import { heldPeers } from './hold.ts'
 import { canStopReads, type RepairView } from './repair.ts'
+import type { Refusals } from '../volume/refusals.ts'
 import type { Stalls } from '../volume/stalls.ts'
 import { CURRENT, judgeReplica, type Verdict, type VerdictView } from '../volume/verdict.ts'
 import { afterRecovery, statedPeers } from '../volume/freeze-statements.ts'
@@ -38,7 +39,8 @@ export interface PlanFacts {
   readonly saved: SavedVolume
   readonly shown?: ShownResource | undefined
   readonly stalls: Stalls
-  /** Undefined while no copy may be ordered. */
+  readonly refusals: Refusals
+  /** Undefined while repairs are turned off or suspended. */
   readonly copies: Pick<RepairView, 'mayCopyInFull' | 'lastCopy'> | undefined
   readonly acked: KeptReplicas['acked']
   readonly reports: StorageReports
@@ -91,21 +93,24 @@ export function connectionView(facts: PlanFacts, membership: Membership, resourc
     held: holdOf(facts, membership, resource),
     touched,
     returning: returningPeers(facts, membership, resource),
+    ordered: facts.ordered,
     tried: facts.tried,
+    thawing: saved.mirrors?.hasLostAll === true ? new Set(saved.mirrors.peers) : NOBODY,
     newest: isFenced ? new Set(unfenced.filter((node) => mayDiscardFor(facts, membership, name, node))) : NOBODY,
     approvedBy: approvedBy(saved.approval, membership),
   }
 }
 
-export function holdOf(
-  { state, saved, shown, learnedAtMs, nowMs }: PlanFacts,
-  membership: Membership,
-  resource: Resource,
-): ReadonlySet<string> {
-  const isVoter = (node: string): boolean => memberOf(membership, node as NodeId)?.standing === 'voting'
+export function holdOf(facts: PlanFacts, membership: Membership, resource: Resource): ReadonlySet<string> {
+  const { state, saved, shown, nowMs } = facts
+  const isVoter = (node: string): boolean => isVoterIn(membership, node)
   if (isAllConnected(resource) || !isVoter(state.self.node) || isKilling(state)) return NOBODY
-  return heldPeers({ resource, shown, memory: saved.memory, isVoter, learnedAtMs, nowMs })
+  const lastFence = Math.max(...membership.members.map((member) => member.lastFence))
+  const reportOf = (peer: string) => reportOn(facts, membership, resource.name, peer)
+  return heldPeers({ resource, shown, memory: saved.memory, isVoter, lastFence, reportOf, nowMs })
 }
+
+const isVoterIn = (membership: Membership, node: string): boolean => memberOf(membership, node as NodeId)?.standing === 'voting'
 
 export function repairView(facts: PlanFacts, membership: Membership, resource: Resource): RepairView {
   const { state, saved, shown, copies, currentReplicas } = facts
@@ -113,9 +118,7 @@ export function repairView(facts: PlanFacts, membership: Membership, resource: R
   const suspects = suspectPeers(resource, saved.accused, reportOf)
   const awaitsWriter = resource.connections.some(
     ({ peer, connectionState }) =>
-      connectionState !== 'Connected' &&
-      saved.memory?.get(peer)?.wasPrimary === true &&
-      memberOf(membership, peer as NodeId)?.standing === 'voting',
+      connectionState !== 'Connected' && saved.memory?.get(peer)?.primaryInEpoch !== undefined && isVoterIn(membership, peer),
   )
   const { mayCopyInFull = () => false, lastCopy } = copies ?? {}
   return {
@@ -231,7 +234,7 @@ function returningPeers(facts: PlanFacts, membership: Membership, resource: Reso
   const { role, suspended, connections } = resource
   const closed = connections.filter(({ connectionState }) => connectionState === 'StandAlone').map(({ peer }) => peer)
   const isBack = (node: string): boolean => memberOf(membership, node as NodeId)?.standing === 'observing'
-  const isVoter = (node: string): boolean => memberOf(membership, node as NodeId)?.standing === 'voting'
+  const isVoter = (node: string): boolean => isVoterIn(membership, node)
   const wasLeft = (peer: string): boolean => saved.left?.has(peer) === true && !hasConsented(state)
   const isFrozenClient = role === 'Primary' && isDiskless(resource) && suspended.fencing
   const isNeeded = (peer: string): boolean =>

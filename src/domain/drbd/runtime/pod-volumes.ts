@@ -49,10 +49,14 @@ export class PodVolumes {
     return known.length === 0 ? 0 : Math.max(...known)
   }
 
-  /** Asks for priorities in advance, because a failure may take the API server too. A few writers need no order, and cause no request. */
-  learnPriorities(writers: readonly string[]): void {
+  /**
+   * Asks for priorities in advance, because a failure may take the API server too. A few writers need no order, and cause no request.
+   * @param isRepairDue full copies are ordered across all nodes, so even one writer needs its priority
+   */
+  learnPriorities(writers: readonly string[], isRepairDue = false): void {
     const { listPriorities, nowMs } = this.#options
-    if (writers.length <= BATCH_SIZE || nowMs() - this.#listed.atMs < LIST_EVERY_MS || writers.join() === this.#listed.writers) return
+    const isNeeded = writers.length > BATCH_SIZE || isRepairDue
+    if (!isNeeded || nowMs() - this.#listed.atMs < LIST_EVERY_MS || writers.join() === this.#listed.writers) return
     this.#listed = { writers: writers.join(), atMs: nowMs() }
     Promise.all([listPriorities(), this.#read()]).then(
       ([priorities]) => (this.#priorities = priorities),

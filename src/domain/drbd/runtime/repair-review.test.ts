@@ -32,3 +32,14 @@ test('after a rollback, a suspect replica is overwritten only from one that has 
     after({ a2: { ...accusing, isOwnUpToDate: false }, ...(a1 && { a1 }) }, '').rollbackSource
   expect([{}, { isOwnUpToDate: false }, undefined].map(sourceIf)).toEqual(['a1', 'b1', 'b1'])
 })
+
+test('a replica learns the priority of its writer while another replica is suspect', () => {
+  const priorityIf = (a1: Said[string]) => {
+    const volumes = volumesOf()
+    const volume: UpVolume = Object.assign(volumes.named('pvc-1'), { resource: volumeWith({ a1: {}, a2: WRITER }) })
+    const said = { a1, a2: { repair: { priority: 7 } } }
+    reviewRepair(volume, volumes, { ...repairReading('b1', volume.resource, { said }), isApprovedOver: () => false })
+    return volume.priority
+  }
+  expect([priorityIf({ repair: { suspicion: 'full' } }), priorityIf({})]).toEqual([7, undefined])
+})

@@ -1,6 +1,6 @@
-/** Applies the rules for suspect replicas to one reading of a volume, and gives out the turns for full copies. Adapter shell. */
-import { type Connection, isSameData, isDisklessPeer, type Resource } from '../model.ts'
-import { isCurrentReplica, type StorageEntry } from '../../../consensus/wire/storage-report.ts'
+/** Applies the rules for suspect replicas to one reading of a volume. Adapter shell. */
+import { type Connection, isSameData, isDisklessPeer } from '../model.ts'
+import { isCurrentReplica } from '../../../consensus/wire/storage-report.ts'
 import { type AccusationReading, accusedInFull, nextAccusations, suspectPeers } from '../volume/accusations.ts'
 import { isWriting, nextMirrors } from '../volume/old-generation.ts'
 import { nextProgress } from '../volume/resync-progress.ts'
@@ -15,6 +15,8 @@ import type { Volumes } from './volumes.ts'
 export type RepairFacts = Pick<AccusationReading, 'self' | 'reportOf' | 'isFenced' | 'isTakenOver' | 'nowMs'> & {
   /** Whether an operator has accepted this replica for the present fence of that peer. */
   readonly isApprovedOver: (peer: string) => boolean
+  /** The priority of the volume's pods on this node. */
+  readonly ownPriority?: () => number
 }
 
 export function reviewRepair(volume: UpVolume, volumes: Volumes, facts: RepairFacts): void {
@@ -56,6 +58,8 @@ export function reviewRepair(volume: UpVolume, volumes: Volumes, facts: RepairFa
   } satisfies Partial<SavedVolume>
   volumes.change(volume, change, !isSameData(repairAsJson(saved), repairAsJson({ ...saved, ...change })))
   Object.assign(volume, { suspects, overruled, stalls, previous: resource, resync: nextProgress(volume.resync, resource, nowMs) })
+  const priority = suspects.size === 0 ? undefined : writerPriority(volume, facts)
+  if (priority !== volume.priority) volumes.outdate(Object.assign(volume, { priority }))
   volume.unanswered = nextUnanswered(volume.unanswered, resource, nowMs)
   // LINSTOR brings a resource up before it attaches the disk.
   volume.hasVanished &&= resource.volumes.every(({ diskState }) => ['Diskless', 'Attaching', 'Negotiating'].includes(diskState))
@@ -63,23 +67,8 @@ export function reviewRepair(volume: UpVolume, volumes: Volumes, facts: RepairFa
   else if (isWriting(resource)) volume.lastWriting = resource
 }
 
-const isInUse = ({ role, connections }: Resource): boolean =>
-  role === 'Primary' || connections.some(({ peerRole }) => peerRole === 'Primary')
-
-/** A volume that has not asked for this long no longer waits for its turn. */
-const ASKS_EVERY_MS = 5_000
-
-/**
- * A full copy takes hours, and its target is of no use meanwhile. So each node takes part in one at a time, and volumes that are in use
- * go first.
- * @param ofTarget the whole report of the target's node
- */
-export function takeTurnToCopy(volume: UpVolume, all: readonly UpVolume[], ofTarget: readonly StorageEntry[], nowMs: number): boolean {
-  volume.askedToCopyAtMs = nowMs
-  const goesFirst = (other: UpVolume): boolean =>
-    nowMs - other.askedToCopyAtMs < ASKS_EVERY_MS && isInUse(other.resource) && !isInUse(volume.resource)
-  return (
-    ofTarget.every(({ repair }) => repair?.suspicion !== 'copying') &&
-    all.every((other) => other === volume || !(other.isCopying(nowMs) || goesFirst(other)))
-  )
+function writerPriority({ resource }: UpVolume, { reportOf, ownPriority }: RepairFacts): number | undefined {
+  if (resource.role === 'Primary') return ownPriority?.() ?? 0
+  const writer = resource.connections.find(({ peerRole }) => peerRole === 'Primary')
+  return writer && (reportOf(writer.peer)?.ends[0]?.repair?.priority ?? 0)
 }

@@ -6,11 +6,12 @@ import type { YesOrNo } from '../../../consensus/protocol/reasons.ts'
 import { entriesFor, type StorageEntry } from '../../../consensus/wire/storage-report.ts'
 import type { Env } from '../../env.ts'
 import type { KnownDrbd } from '../adapter/drbdsetup.ts'
-import { type FreezeJudgement, judgeFreezeMode } from '../volume/freeze-mode.ts'
+import { type FreezeJudgement, isFreezing, judgeFreezeMode } from '../volume/freeze-mode.ts'
 import { frozenWriter } from '../volume/frozen-writers.ts'
 import { isSameMemory, remember } from '../volume/memory.ts'
-import { isAllConnected, isSameData } from '../model.ts'
+import { type Connection, isAllConnected, isSameData } from '../model.ts'
 import { keepStatements, steadyAfter } from '../volume/freeze-statements.ts'
+import { nextRefusals } from '../volume/refusals.ts'
 import { ownEntries } from '../volume/report.ts'
 import { NO_STATEMENTS, peerStatements } from '../site/reports.ts'
 import { REPORT_AGE_MS } from '../times.ts'
@@ -23,12 +24,14 @@ import {
   isStillCurrent,
   nextSavedVerdict,
 } from '../volume/saved-verdicts.ts'
-import { afterApproval, afterLostDisk, afterReading, mayTrustReplica } from '../volume/saved-volume.ts'
+import { afterApproval, afterLostWrites, afterReading, isInDispute, mayTrustReplica } from '../volume/saved-volume.ts'
 import { currentReplicas, goodReplicas, type StorageFacts, storageProof } from '../site/storage-proof.ts'
 import { type PlanFacts, reportOn, verdictOf } from '../plan/views.ts'
 import { readAtMsOf } from '../adapter/snapshot.ts'
+import { takeTurnToCopy } from './copy-turns.ts'
 import type { PeerReports } from './peer-reports.ts'
-import { reviewRepair, takeTurnToCopy } from './repair-review.ts'
+import type { PodVolumes } from './pod-volumes.ts'
+import { reviewRepair } from './repair-review.ts'
 import type { UpVolume, Volume } from './volume.ts'
 import type { Volumes } from './volumes.ts'
 
@@ -42,6 +45,7 @@ export interface VolumeReviewOptions extends Pick<Env, 'nowMs' | 'state'> {
   readonly known: () => KnownDrbd | undefined
   /** Whether a pod on this node has a volume of this DRBD resource. */
   readonly hasPod: (resource: string) => boolean
+  readonly priorities?: Pick<PodVolumes, 'priorityOf'>
 }
 
 export type ApprovalReply = YesOrNo<'isAccepted', { readonly nodes: readonly NodeId[]; readonly text: string }>
@@ -83,6 +87,7 @@ export class VolumeReview {
       resource,
       shown,
       readAtMs,
+      epoch: now?.epoch,
       unlocked,
       mayTrust: mayTrustReplica(state, volume.hasCaughtUp),
       ...(now ? peerStatements(peers.last, now, this.#self, name, nowMs) : NO_STATEMENTS),
@@ -96,7 +101,11 @@ export class VolumeReview {
       afterReading(saved, memory, (peer) => isUnfenced(peer) && !isCommandUnderWay),
     )
     volumes.change(volume, { memory }, !isSameMemory(before, memory))
-    volumes.change(volume, afterLostDisk(volume.saved, resource))
+    volumes.change(volume, afterLostWrites(volume.saved, resource))
+    const isVoter = (node: string): boolean => now !== undefined && memberOf(now, node as NodeId)?.standing === 'voting'
+    const isWanted = (one: Connection): boolean =>
+      [this.#self, one.peer].every(isVoter) && isFreezing(shown, one) && !volume.keepsClosed(one.peer)
+    volume.refusals = nextRefusals(volume.refusals, resource, isWanted, nowMs)
     reviewRepair(volume, volumes, {
       self: this.#self,
       reportOf: (peer) => now && peers.on(name, peer as NodeId, now, nowMs),
@@ -104,6 +113,7 @@ export class VolumeReview {
       isApprovedOver: (peer) =>
         now !== undefined && saved.approval?.fences.has(peer) === true && approvedBy(saved.approval, now) !== undefined,
       isTakenOver: (peer) => now !== undefined && isSettled(verdict, now, peer),
+      ownPriority: () => this.#options.priorities?.priorityOf(name) ?? 0,
       nowMs,
     })
   }
@@ -147,7 +157,7 @@ export class VolumeReview {
     const { name, resource } = volume
     const reportOf = (peer: string) => entriesFor(peers.of(peer as NodeId, now, nowMs()), name)
     const detached = detachedPeers({ resource, membership: now, reportOf })
-    const answer = approve(resource, volume.saved.memory, now, by, detached.size > 0 || volume.saved.suspicion !== undefined)
+    const answer = approve(resource, volume.saved.memory, now, by, detached.size > 0 || isInDispute(volume.saved))
     if (!answer.isApproved) return { isAccepted: false, reason: answer.reason }
     volumes.change(volume, afterApproval(volume.saved, resource, answer.approval, nowMs()))
     if (detached.size > 0) volumes.change(volume, { verdict: acceptedBeside(volume.saved.verdict, detached, now) })
@@ -209,6 +219,7 @@ export class VolumeReview {
       saved: volume.saved,
       shown: volume.shown,
       stalls: volume.stalls,
+      refusals: volume.refusals,
       copies: this.mayRepair() ? { lastCopy: volume.lastCopy(nowMs()), mayCopyInFull } : undefined,
       acked: volumes.acked,
       reports: peers.all,

@@ -8,7 +8,7 @@
  *   a replica   the peer missed writes during its fence, and returned without a resync               a full copy
  *   a replica   a diskless node accuses the peer; that node may give up the volume at any time       a full copy
  *   a replica   DRBD resynced the peer from this replica, which is suspect                           a full copy
- *   a replica   an operator chose this replica although it was suspect                               a full copy
+ *   a replica   an operator chose this replica although it was suspect, or differed                  a full copy
  *   a writer    it resumed without the peer in the old data generation (old-generation.ts)           a full copy
  *
  * A disturbance turns `marks` into a full copy, as it does for a suspicion.

@@ -1,5 +1,6 @@
 /** Storage states that an operator must know about at once (docs/protocol/freeze-mode.md). Pure. */
 import { isDiskless, isDisklessPeer, isSkippedPeer, type Resource } from '../model.ts'
+import { isRefusedForGood, type Refusals } from './refusals.ts'
 import type { SavedVolume } from './saved-volume.ts'
 import { isStuckForGood, type Stalls } from './stalls.ts'
 import { repairAdvice } from './suspicion.ts'
@@ -9,8 +10,9 @@ export interface Alarm {
    * - `path-cut`: the writer is frozen because it lost a live peer, which is not fenced for that.
    * - `replica-skipped`: a replica is suspect.
    * - `replicas-differ`, `resync-stuck`: see stalls.ts.
+   * - `connection-refused`: see refusals.ts.
    */
-  readonly kind: 'path-cut' | 'replica-skipped' | 'replicas-differ' | 'resync-stuck'
+  readonly kind: 'path-cut' | 'replica-skipped' | 'replicas-differ' | 'resync-stuck' | 'connection-refused'
   readonly resource: string
   readonly peer: string
   readonly text: string
@@ -29,11 +31,12 @@ interface AlarmedVolume {
   readonly resource: Resource
   readonly saved: Omit<SavedVolume, 'touched' | 'unlocked' | 'stated'>
   readonly stalls?: Stalls
+  readonly refusals?: Refusals
 }
 
 const RUNBOOK = 'docs/runbook.md#roomfencereplicaskipped'
 
-export function alarmsOf({ resource, saved, stalls }: AlarmedVolume, facts: AlarmFacts): readonly Alarm[] {
+export function alarmsOf({ resource, saved, stalls, refusals }: AlarmedVolume, facts: AlarmFacts): readonly Alarm[] {
   const { name, suspended } = resource
   const isWriter = resource.role === 'Primary'
   const alarms: Alarm[] = []
@@ -44,7 +47,7 @@ export function alarmsOf({ resource, saved, stalls }: AlarmedVolume, facts: Alar
     const { peer, connectionState } = connection
     const isFrozen = suspended.fencing || saved.frozen?.peers.includes(peer) === true
     // A diskless node closes a connection itself if that replica may be stale.
-    const isRefused = connectionState === 'StandAlone' && isDiskless(resource)
+    const isRefused = (connectionState === 'StandAlone' && isDiskless(resource)) || refusals?.has(peer) === true
     if (isWriter && isFrozen && !isRefused && connectionState !== 'Connected' && !isDisklessPeer(connection) && facts.living.has(peer))
       raise(
         'path-cut',
@@ -52,6 +55,12 @@ export function alarmsOf({ resource, saved, stalls }: AlarmedVolume, facts: Alar
         `the writer of ${name} is frozen: DRBD has no connection to ${peer}, which is alive. Repair the storage network between them, and it resumes`,
       )
     if (isWriter && isSkippedPeer(connection)) accused.add(peer)
+    if (isRefusedForGood(refusals?.get(peer)))
+      raise(
+        'connection-refused',
+        peer,
+        `DRBD keeps refusing the connection of ${name} to ${peer}: find the cause in the kernel's log (docs/drbd-repairs.md#a-refused-connection)`,
+      )
     if (isStuckForGood(stalls?.get(peer), facts.nowMs))
       raise(
         'resync-stuck',

@@ -10,7 +10,7 @@
  *   a new agent finds the connection up                                confirmed becomes restored
  *   the connection is lost                                             restored becomes unconfirmed; the others stay
  *   a later connection came and went unseen                            confirmed becomes unconfirmed, and followed becomes none
- *   this node kills its workloads for a fence, or its disk fails       none
+ *   this node kills its workloads for a fence, or gets no writes       none
  */
 import { optionsOf } from './freeze-mode.ts'
 import { isConnectedUpToDate, isDetachedPeer, isDiskless, isDisklessPeer, type Resource } from '../model.ts'
@@ -46,8 +46,8 @@ export interface PeerMemory extends ConnectionIdentity {
   readonly lostAtMs: number | undefined
   /** The peer was diskless when it was last connected. */
   readonly isClient: boolean
-  /** It was Primary then. Not saved. */
-  readonly wasPrimary?: boolean
+  /** Set if it was Primary then: the epoch of that moment. */
+  readonly primaryInEpoch?: number | undefined
   /** The peer last stated freeze mode towards this replica. Unlike its reports, this outlives a blackout. */
   readonly hasPeerFreezeMode?: boolean
   /** Diskless peers without freeze mode that were away at the same time as this peer. They may have written through it. */
@@ -77,6 +77,7 @@ export interface Reading {
   readonly resource: Resource
   readonly shown?: ShownResource | undefined
   readonly readAtMs: number
+  readonly epoch?: number | undefined
   /** False on a node that is fenced or has just returned. It may still see a connection that the peer has already cut. */
   readonly mayTrust: boolean
   /** The replica's saved verdict is current, and this node has not been fenced since. */
@@ -184,7 +185,7 @@ function whileConnected(known: PeerMemory, peer: string, reading: Reading): Peer
     connectedAtMs,
     hasPeerNoticed,
     isClient: connection !== undefined && isDisklessPeer(connection),
-    wasPrimary: connection?.peerRole === 'Primary',
+    primaryInEpoch: connection?.peerRole === 'Primary' ? reading.epoch : undefined,
     losses,
     peerLosses: isOfThisConnection ? statement.losses : isNew ? undefined : known.peerLosses,
     formerPeerLosses,

@@ -32,6 +32,7 @@ export interface OwnReplica {
   readonly isSuspicionSaved?: boolean
   readonly overruled?: readonly string[]
   readonly unanswered?: Unanswered | undefined
+  readonly priority?: number | undefined
   readonly resync?: (NonNullable<StorageEntry['resync']> & { readonly source: string }) | undefined
 }
 
@@ -132,7 +133,7 @@ function hasSkipped({ resource, saved }: OwnReplica, peer: string, connection: C
 }
 
 function repairFields(replica: OwnReplica, peer: string, connection: Connection | undefined): Pick<StorageEntry, 'repair' | 'resync'> {
-  const { resource, saved, isSuspicionSaved = false, resync, unanswered, overruled } = replica
+  const { resource, saved, isSuspicionSaved = false, resync, unanswered, overruled, priority = 0 } = replica
   // The requests of a frozen writer wait for no fault of the peer.
   const waiting = resource.suspended.fencing ? undefined : unanswered
   const accusation = saved.accused?.get(peer)
@@ -147,6 +148,7 @@ function repairFields(replica: OwnReplica, peer: string, connection: Connection 
       resource.role === 'Primary' &&
       !waiting &&
       connection.signals?.returnedInTime !== undefined && { hasMissedNothing: true }),
+    ...(resource.role === 'Primary' && priority !== 0 && { priority }),
   }
   if (resync?.source !== peer) return { repair }
   const { leftKib, kibPerSecond } = resync

@@ -10,6 +10,7 @@
  *   the judgement needs an operator                    `unknown`, which keeps only the fences
  *   DRBD outdates the disk, or it is suspect           `behind`, which keeps only the fences
  *   the disk fails or is resynced                      none, because it may be filled from a stale peer
+ *   it is Consistent after a boot, beside a writer     none, because it gets no writes
  *
  * Before format 5 nothing is inherited, so no verdict is saved as `current`, and a resync keeps the fences.
  */
@@ -217,7 +218,7 @@ const isOutsiderAway = (resource: Resource, memory: ReplicaMemory | undefined, m
 
 /**
  * An approval needs an open decision, and a disk state that DRBD can promote.
- * @param isInDoubt the replica is suspect, or a peer's disk has failed
+ * @param isInDoubt the replica is suspect or differs from another, or a peer's disk has failed
  */
 export function approve(
   resource: Resource,

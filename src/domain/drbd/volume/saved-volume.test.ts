@@ -1,9 +1,18 @@
 import { expect, test } from 'vitest'
 import { rebooted, restarted } from '../../../../test/support/drbd-node.ts'
 import { agent } from '../../../../test/support/protocol-states.ts'
+import { AWAY, type End, volumeWith, WRITER } from '../../../../test/support/repair-readings.ts'
 import { remembered } from '../../../../test/support/survivor-views.ts'
 import type { Resource } from '../model.ts'
-import { afterCommand, afterLostDisk, afterReading, beforeCommand, mayTrustReplica, NEW_VOLUME, type SavedVolume } from './saved-volume.ts'
+import {
+  afterCommand,
+  afterLostWrites,
+  afterReading,
+  beforeCommand,
+  mayTrustReplica,
+  NEW_VOLUME,
+  type SavedVolume,
+} from './saved-volume.ts'
 
 test('a clean disconnect from a peer is remembered until this node reconnects or boots', () => {
   const peer = { resource: 'pvc-1', peer: 'b1', peerNodeId: 1 }
@@ -22,12 +31,25 @@ test('a peer that has connected again is no longer marked', () => {
 test('a disk failure clears the replica’s record', () => {
   const saved: SavedVolume = { ...NEW_VOLUME, memory: remembered(['b1']), verdict: { kind: 'unknown', bases: new Map([['b1', 1]]) } }
   const after = (diskState: string, connectionState: string, isClient = false) =>
-    afterLostDisk(saved, { volumes: [{ diskState, isClient }], connections: [{ peer: 'b1', connectionState }] } as unknown as Resource)
+    afterLostWrites(saved, { volumes: [{ diskState, isClient }], connections: [{ peer: 'b1', connectionState }] } as unknown as Resource)
   const { memory, verdict } = { ...saved, ...after('Diskless', 'Connecting') }
   expect([memory?.get('b1')?.confirmation, verdict]).toEqual(['none', undefined])
   // A tie-breaker, a disk that is there, and one that DRBD has not attached yet.
   const changes = [after('Diskless', 'Connected', true), after('UpToDate', 'Connected'), after('Diskless', 'StandAlone')]
   expect(changes).toEqual([undefined, undefined, undefined])
+})
+
+test('a disk that is Consistent after a boot loses its record once a writer runs beside it', () => {
+  const isKept = (writer: End, lostAtMs: number) => {
+    const saved = { ...NEW_VOLUME, memory: remembered(['a1'], { lostAtMs }) }
+    return afterLostWrites(saved, volumeWith({ a1: AWAY, a2: writer }, { disk: 'Consistent' })) === undefined
+  }
+  // The last is the moment after the loss of a migration's other Primary.
+  expect([isKept(WRITER, -Infinity), isKept({ ...WRITER, peerRole: 'Secondary' }, -Infinity), isKept(WRITER, 5)]).toEqual([
+    false,
+    true,
+    true,
+  ])
 })
 
 test('a node that consents to its fence does not trust its replicas, although it still votes', () => {

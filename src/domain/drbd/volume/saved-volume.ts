@@ -4,10 +4,11 @@ import type { State } from '../../../consensus/protocol/state.ts'
 import type { DrbdCommand } from '../commands.ts'
 import type { FrozenWriter } from './frozen-writers.ts'
 import { distrust, isTrusted, type ReplicaMemory } from './memory.ts'
-import { isDetached, isDisklessPeer, type Resource } from '../model.ts'
+import { isConsistent, isDetached, isDisklessPeer, type Resource } from '../model.ts'
 import { type Accusations, accusedInFull } from './accusations.ts'
 import type { Mirrors } from './old-generation.ts'
 import type { Suspicion } from './suspicion.ts'
+import { hasJustLostPeer } from './verdict.ts'
 
 /** An operator's approval to use a replica as it is, valid for these fences. */
 export interface Approval {
@@ -82,10 +83,14 @@ export const mayTrustReplica = (state: State, hasCaughtUp: boolean): boolean =>
 const hasLostDisk = (resource: Resource): boolean =>
   isDetached(resource) && resource.connections.some(({ connectionState }) => connectionState !== 'StandAlone')
 
-/** Forgets a replica whose disk failed, because its replacement may be synced from a stale peer. */
-export function afterLostDisk(saved: SavedVolume, resource: Resource): Change {
+/** After a boot, a disk stays Consistent while another replica is away. A writer that reaches both sends its writes only to the other one. */
+const isPassedOver = ({ memory = new Map() }: SavedVolume, resource: Resource): boolean =>
+  isConsistent(resource) && resource.connections.some(({ peerRole }) => peerRole === 'Primary') && !hasJustLostPeer(memory)
+
+/** Forgets a replica that gets no writes. If its disk has failed, its replacement may be synced from a stale peer. */
+export function afterLostWrites(saved: SavedVolume, resource: Resource): Change {
   const isKnown = saved.verdict !== undefined || saved.approval !== undefined || hasTrustedPeer(saved)
-  return isKnown && hasLostDisk(resource) ? { ...distrusted(saved), verdict: undefined } : undefined
+  return isKnown && (hasLostDisk(resource) || isPassedOver(saved, resource)) ? { ...distrusted(saved), verdict: undefined } : undefined
 }
 
 export const hasTrustedPeer = ({ memory }: SavedVolume): boolean => [...(memory?.values() ?? [])].some(isTrusted)
@@ -138,13 +143,16 @@ export function afterReading(
   return ended.length === 0 ? undefined : { touched: withoutPeers(touched, ended), unlocked: withoutPeers(unlocked, ended) }
 }
 
-/** An operator accepts the replica as it is. If it was suspect, the other replicas may have writes that it lacks, so they need a full copy. */
-export function afterApproval({ suspicion, accused }: SavedVolume, { connections }: Resource, approval: Approval, nowMs: number): Change {
+/** The other replicas may have writes that this one lacks. */
+export const isInDispute = ({ suspicion, differing }: SavedVolume): boolean => suspicion !== undefined || differing !== undefined
+
+/** An operator accepts the replica as it is. After a dispute, the other replicas need a full copy. */
+export function afterApproval(saved: SavedVolume, { connections }: Resource, approval: Approval, nowMs: number): Change {
   const replicas = connections.filter((one) => !isDisklessPeer(one)).map(({ peer }) => peer)
   return {
     // An approval ends with its fences, so one without any must not be stored.
     ...(approval.fences.size > 0 && { approval }),
-    ...(suspicion && { suspicion: undefined, accused: accusedInFull(accused, replicas, nowMs, true) }),
+    ...(isInDispute(saved) && { suspicion: undefined, accused: accusedInFull(saved.accused, replicas, nowMs, true) }),
   }
 }
 

@@ -85,7 +85,8 @@ export function nextDiffering(
   const { resource, previous, nowMs } = reading
   const differs = (connection: Connection): boolean => {
     const was = previous && connectionTo(previous, connection.peer)
-    const isResynced = resource.resyncs !== previous?.resyncs || connection.resyncs !== was?.resyncs
+    const isResynced =
+      resource.resyncs !== previous?.resyncs || connection.resyncs !== was?.resyncs || isIn(connection, 'SyncSource', 'SyncTarget')
     const isCopied = isResynced && was !== undefined && isConnectedUpToDate(was) && was.losses === connection.losses
     const isKept = before?.has(connection.peer) === true && !isCopied && !isNew(connection.signals?.verified, reading)
     return !isDisklessPeer(connection) && (isKept || (!isRepaired && hasLastingMarks(stalls.get(connection.peer), nowMs)))

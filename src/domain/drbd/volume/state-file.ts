@@ -79,13 +79,14 @@ function quorumOf(value: unknown): ReadonlyMap<string, string> {
 /** @param end missing in files of an earlier version, whose verdict is kept. @param zeroMs undefined if the file is from another boot. */
 function peerMemoryOf(wasUpToDate: boolean, end: unknown, zeroMs: number | undefined): PeerMemory {
   const fields = end === undefined ? undefined : fieldsOf(end, 'ends')
-  const lostAtMs = fields?.['lostAtMs']
+  const { lostAtMs, primaryInEpoch } = fields ?? {}
   return {
     confirmation: !wasUpToDate ? 'none' : fields === undefined || fields['isVouched'] === true ? 'confirmed' : 'unconfirmed',
     lostAtMs: zeroMs === undefined || lostAtMs === null ? -Infinity : typeof lostAtMs === 'number' ? lostAtMs - zeroMs : undefined,
     connectedAtMs: undefined,
     hasPeerNoticed: false,
     isClient: fields?.['isClient'] === true,
+    ...(zeroMs !== undefined && typeof primaryInEpoch === 'number' && { primaryInEpoch }),
     ...(fields?.['hasPeerFreezeMode'] === true && { hasPeerFreezeMode: true }),
     ...(Array.isArray(fields?.['absentClients']) && { absentClients: fields['absentClients'].map(String) }),
   }
@@ -166,11 +167,12 @@ function objectOf<T, U>(map: ReadonlyMap<string, T>, convert: (value: T, key: st
 }
 
 function peerAsJson(known: PeerMemory, boot: Boot): object {
-  const { lostAtMs, hasPeerFreezeMode, isClient, absentClients } = known
+  const { lostAtMs, primaryInEpoch, hasPeerFreezeMode, isClient, absentClients } = known
   return {
     isVouched: isConfirmed(known),
     // JSON has no Infinity: it writes null.
     lostAtMs: lostAtMs === undefined ? undefined : lostAtMs + boot.zeroMs,
+    ...(lostAtMs !== undefined && primaryInEpoch !== undefined && { primaryInEpoch }),
     ...(isClient ? { isClient } : {}),
     ...(hasPeerFreezeMode === true && { hasPeerFreezeMode }),
     ...(absentClients && { absentClients }),

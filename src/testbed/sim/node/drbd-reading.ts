@@ -3,7 +3,7 @@ import type { KnownDrbd, DrbdSnapshot } from '../../../domain/drbd/adapter/drbds
 import { NewConnections } from '../../../domain/drbd/adapter/new-connections.ts'
 import { type Connection, type PeerSignals, type PeerVolume, type Resource, reusing, type Signals } from '../../../domain/drbd/model.ts'
 import type { ShownResource } from '../../../domain/drbd/adapter/show.ts'
-import { hasQuorum, linkedPeer, type Mesh, type MeshEnd, type MeshSide, meshSideOn } from '../world/mesh.ts'
+import { allowsTwoPrimaries, hasQuorum, linkedPeer, type Mesh, type MeshEnd, type MeshSide, meshSideOn } from '../world/mesh.ts'
 import type { SimNode, World } from '../world/world.ts'
 
 /** Options are read less often than the status, so the two may disagree. */
@@ -107,8 +107,8 @@ function connectionOf(world: World, mesh: Mesh, side: MeshSide, end: MeshEnd, ea
   // Only with fencing does DRBD keep showing that a peer left as Outdated.
   const isKnownBehind = end.isPeerOutdated && !isPeerClient && mesh.hasFencing(side.node, end.peer)
   const whenAway = !isKnownBehind ? 'DUnknown' : end.isPeerIncomplete ? 'Inconsistent' : 'Outdated'
-  const peerDiskState = !seen ? whenAway : end.isSkipped && !isPeerClient ? 'Outdated' : seen.disk
   const lossesAtConnect = lossesAtConnectOf(end)
+  const peerDiskState = !seen ? whenAway : end.isSkipped && !isPeerClient ? 'Outdated' : end.isStranded ? 'Consistent' : seen.disk
   return {
     peer: nameOf(world, end.peer),
     peerNodeId: end.peer,
@@ -139,7 +139,7 @@ function replicationOf(side: MeshSide, peer: MeshSide | undefined): PeerVolume['
 
 const shownOf = (world: World, mesh: Mesh, side: MeshSide): ShownResource => ({
   name: mesh.name,
-  onSuspendedPrimaryOutdated: 'force-secondary',
+  onSuspendedPrimaryOutdated: 'disconnect',
   quorum: side.hasQuorumOption ? 'majority' : 'off',
   connections: side.ends.map(({ peer, isLocked, isUnread }) => ({
     peer: nameOf(world, peer),
@@ -148,7 +148,7 @@ const shownOf = (world: World, mesh: Mesh, side: MeshSide): ShownResource => ({
     protocol: 'C',
     pingIntMs: 1_000,
     pingTimeoutMs: 500,
-    allowTwoPrimaries: mesh.isMigrating,
+    allowTwoPrimaries: allowsTwoPrimaries(mesh, side),
     allowRemoteRead: !isUnread,
     resyncsWithoutReplication: false,
     rrConflict: 'retry-connect',

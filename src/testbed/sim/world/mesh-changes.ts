@@ -1,6 +1,6 @@
 /** External changes to a DRBD volume: commands, reboots, disk failures and LINSTOR. */
 import type { DrbdCommand } from '../../../domain/drbd/commands.ts'
-import { loseEnd } from './mesh-kernel.ts'
+import { beginGeneration, loseEnd } from './mesh-kernel.ts'
 import {
   arePeers,
   closeMesh,
@@ -61,6 +61,7 @@ export function runMeshCommand(mesh: Mesh, side: MeshSide, command: DrbdCommand,
       if (end) end.isUnread = command.kind === 'reads-off'
       return end !== undefined
     case 'resume-io':
+      beginGeneration(mesh, side)
       side.isFrozen = false
       side.isSuspended = false
       return true
@@ -112,6 +113,7 @@ export function rebootMesh(mesh: Mesh, node: number): boolean {
     end.silentSinceMs = Infinity
   }
   side.isUp = false
+  side.newGeneration = undefined
   side.isSuspended = false
   side.upAtMs = Infinity
   setAsConfigured(mesh, side)

@@ -1,5 +1,6 @@
 /** Simulated DRBD kernels: lost and restored connections, resyncs and disk states. */
 import {
+  allowsTwoPrimaries,
   endTo,
   feedOf,
   hasGap,
@@ -100,7 +101,11 @@ export function loseEnd(mesh: Mesh, side: MeshSide, end: MeshEnd, events: Pick<M
   if (side.resyncsFrom === end.peer) side.resyncsFrom = undefined
   // Only a writer that still has data starts a new generation.
   if (side.leftOut !== undefined && feedOf(mesh, side) !== undefined) side.leftOut = undefined
-  if (!side.isPrimary || !end.isLocked || end.isPeerOutdated || side.isFrozen) return
+  if (!side.isPrimary || !end.isLocked || end.isPeerOutdated) return
+  const isOfReplica = meshSideOn(mesh, end.peer)?.part === 'replica'
+  const hasOther = side.ends.some((one) => one.connection === 'Connected' && meshSideOn(mesh, one.peer)?.disk === 'UpToDate')
+  if (mesh.hasReconnectRaces === true && side.part !== 'replica' && isOfReplica && hasOther) side.newGeneration ??= 'due'
+  if (side.isFrozen) return
   side.isFrozen = true
   // DRBD checks its own disk only at this moment.
   side.isFrozenInVain = side.part === 'replica' && side.disk !== 'UpToDate'
@@ -126,16 +131,24 @@ function meet(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): void {
   const atB = endTo(b, a.node)
   if (atA?.connection !== 'Connecting' || atB?.connection !== 'Connecting' || !events.passes(a.node, b.node)) return
   if (atA.isBlocked || atB.isBlocked || !events.isConnectDue()) return
+  if (allowsTwoPrimaries(mesh, a) !== allowsTwoPrimaries(mesh, b) || refuses(a, b) || refuses(b, a)) {
+    for (const end of [atA, atB]) end.connection = 'StandAlone'
+    mesh.changes += 1
+    return
+  }
   const isOfDisks = a.disk !== 'Diskless' && b.disk !== 'Diskless'
   if (isOfDisks ? !joinDisks(mesh, a, b, events) : !fits(mesh, a, b) || !fits(mesh, b, a)) return
   mesh.changes += 1
   for (const side of [a, b]) keepGeneration(mesh, side)
+  if (!atA.isPeerOutdated) meetAsWriter(mesh, a, b)
+  if (!atB.isPeerOutdated) meetAsWriter(mesh, b, a)
   for (const end of [atA, atB]) {
     end.connection = 'Connected'
     end.silentSinceMs = Infinity
     end.isPeerOutdated = false
     end.isPeerIncomplete = meshSideOn(mesh, end.peer)?.disk === 'Inconsistent'
     end.isSkipped = false
+    end.isStranded = false
     end.splitAtMs = Infinity
     end.isGivenUpBy = undefined
   }
@@ -152,13 +165,29 @@ function meet(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): void {
       end.skippedAtMs = events.nowMs
       mesh.isRaceDue = false
     }
-    if (end.isSkipped || (other.disk === 'Consistent' && isOfDisks)) other.disk = 'UpToDate'
-    if (other.disk === 'Consistent' && isDetached(side) && !waitsForReplica(mesh, other)) other.disk = 'UpToDate'
+    const isCompared = other.disk === 'Consistent' && side.part === 'replica' && !waitsForReplica(mesh, other)
+    if (end.isSkipped || isCompared) other.disk = 'UpToDate'
     // A diskless writer accepts only a replica of its own generation, which is therefore the newest.
     if ((other.disk === 'Outdated' || other.disk === 'Consistent') && side.isPrimary) other.disk = 'UpToDate'
     const isInTime = side.isPrimary && side.isFrozen && other.disk === 'UpToDate' && !end.isSkipped && !end.isPassedOver
     if (isInTime && other.missesNextWrite !== true) signalOn(mesh, side, end, 'returnedInTime')
   }
+}
+
+const isIncomplete = ({ disk }: MeshSide): boolean => disk === 'Inconsistent' || disk === 'Diskless'
+
+const refuses = (writer: MeshSide, replica: MeshSide): boolean => writer.newGeneration === 'lost' && !isIncomplete(replica)
+
+/** The return of a complete replica cancels the new generation, and that of an incomplete one begins it. */
+function meetAsWriter(mesh: Mesh, writer: MeshSide, peer: MeshSide): void {
+  if (writer.newGeneration !== 'due' || peer.part !== 'replica') return
+  if (isIncomplete(peer)) beginGeneration(mesh, writer)
+  else writer.newGeneration = undefined
+}
+
+/** Seen on DRBD 9.3.3: a diskless writer begins a generation that is due, even if no complete replica is there to learn of it. */
+export function beginGeneration(mesh: Mesh, writer: MeshSide): void {
+  if (writer.newGeneration === 'due') writer.newGeneration = writer.isPrimary && feedOf(mesh, writer) === undefined ? 'lost' : undefined
 }
 
 /** Seen on DRBD 9.3.3: an Outdated replica of the writer's generation becomes UpToDate as it connects, and the writer learns that late. */

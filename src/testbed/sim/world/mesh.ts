@@ -33,6 +33,8 @@ export interface MeshEnd {
   /** DRBD takes the peer for Outdated although it is connected: it is sent none of the writes. */
   isSkipped: boolean
   skippedAtMs: number
+  /** DRBD has prepared a resync and never begun it, so it shows the peer as Consistent until they reconnect. */
+  isStranded?: boolean
   /** Since when a split brain keeps the two apart; otherwise Infinity. */
   splitAtMs: number
   /** Who ordered it to discard its data at the next connection. */
@@ -94,6 +96,10 @@ export interface MeshSide {
   missesNextWrite?: boolean
   /** The source of a full copy. If the resync is interrupted, it continues from any other. */
   syncSource?: number | undefined
+  /** On a diskless writer. `due`: it lost a replica while it had another. `lost`: it has begun one that no complete replica has. */
+  newGeneration?: 'due' | 'lost' | undefined
+  /** `allow-two-primaries`, while its satellite is offline and has missed a change. */
+  staleTwoPrimaries?: boolean | undefined
   hasQuorumOption: boolean
   /** When DRBD comes up; Infinity while the node boots. */
   upAtMs: number
@@ -115,6 +121,8 @@ export interface Mesh extends WriteHistory {
   /** Whether the connection between two nodes is configured with freeze mode. */
   readonly hasFencing: (a: number, b: number) => boolean
   readonly hasQuorum: boolean
+  /** DRBD has the faults that the order of reconnects can cause. */
+  readonly hasReconnectRaces?: boolean | undefined
   sides: MeshSide[]
   isMigrating: boolean
   /** What LINSTOR last applied. */
@@ -203,7 +211,7 @@ export function createMesh(
   identity: Pick<Mesh, 'vm' | 'name' | 'minor'>,
   { home, replicas, tieBreaker }: MeshLayout,
   nodes: readonly number[],
-  options: Pick<Mesh, 'isFreezeMode' | 'hasFencing' | 'hasQuorum'>,
+  options: Pick<Mesh, 'isFreezeMode' | 'hasFencing' | 'hasQuorum' | 'hasReconnectRaces'>,
 ): Mesh {
   const users = [home].filter((node) => !replicas.includes(node) && node !== tieBreaker)
   const sides = [
@@ -244,6 +252,8 @@ export function linkedPeer(mesh: Mesh, side: MeshSide, end: MeshEnd): MeshSide |
 
 export const linkedPeers = (mesh: Mesh, side: MeshSide): readonly MeshSide[] =>
   side.ends.flatMap((end) => linkedPeer(mesh, side, end) ?? [])
+
+export const allowsTwoPrimaries = (mesh: Mesh, side: MeshSide): boolean => side.staleTwoPrimaries ?? mesh.isMigrating
 
 /** What the agent of this side would recognize in `drbdsetup events2`. */
 export function signal(mesh: Mesh, side: MeshSide, kind: keyof Signals): void {
@@ -404,6 +414,7 @@ export function writeToMesh(mesh: Mesh, node: number, { passes, isLostFor, nowMs
     for (const other of mesh.sides)
       if (other.isPrimary && other.disk === 'Diskless' && feedOf(mesh, other)?.claim === claim) other.claim = claim
   side.isHanging = false
+  side.newGeneration = undefined
   acknowledge(mesh, side, written, isLostFor, nowMs)
   return true
 }

@@ -28,7 +28,7 @@ beforeAll(async () => {
         peer: { nodeId: 1, name: 'b1' },
         freeze: true,
         allowTwoPrimaries: false,
-        onSuspendedPrimaryOutdated: 'force-secondary',
+        onSuspendedPrimaryOutdated: 'disconnect',
         rrConflict: 'retry-connect',
         pingIntMs: 1000,
         pingTimeoutMs: 500,

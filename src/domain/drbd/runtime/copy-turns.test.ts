@@ -1,0 +1,34 @@
+import { expect, test } from 'vitest'
+import { volumesOf } from '../../../../test/support/drbd-node.ts'
+import { volumeWith } from '../../../../test/support/repair-readings.ts'
+import { storageEntry } from '../../../../test/support/storage-entry.ts'
+import { takeTurnToCopy } from './copy-turns.ts'
+import type { UpVolume } from './volume.ts'
+
+/** The replica of each on b1 needs a full copy. */
+function suspected(...priorities: readonly (number | undefined)[]): readonly UpVolume[] {
+  const volumes = volumesOf()
+  return priorities.map((priority, index) =>
+    Object.assign(volumes.named(`pvc-${index}`), { resource: volumeWith({ b1: {} }), suspects: new Map([['b1', 'full']]), priority }),
+  )
+}
+
+const turnsAt = (nowMs: number, all: readonly UpVolume[], asking = all): readonly boolean[] =>
+  asking.map((volume) => takeTurnToCopy(volume, all, [], nowMs))
+
+test('the VM with the highest priority goes first, although it asks last', () => {
+  const all = suspected(undefined, -5, 100)
+  expect([0, 4_000, 8_000].map((nowMs) => turnsAt(nowMs, all))).toEqual(Array.from({ length: 3 }, () => [false, false, true]))
+})
+
+test('a volume that cannot be copied yet delays the others for five seconds', () => {
+  const all = suspected(0, 100)
+  expect([0, 4_999, 5_000].flatMap((nowMs) => turnsAt(nowMs, all, all.slice(0, 1)))).toEqual([false, false, true])
+})
+
+test('no copy begins while this node or the target takes part in another one', () => {
+  const [volume, other] = suspected(100, 0) as readonly [UpVolume, UpVolume]
+  expect(takeTurnToCopy(volume, [volume], [storageEntry('a2', { repair: { suspicion: 'copying' } })], 0)).toBe(false)
+  other.suspects = new Map([['b1', 'copying']])
+  expect(turnsAt(0, [volume, other], [volume])).toEqual([false])
+})

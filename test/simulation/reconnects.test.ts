@@ -1,0 +1,81 @@
+/** The order of reconnects beside a diskless writer. Each of these left a VM down or a replica behind on real DRBD. */
+import { expect, test } from 'vitest'
+import { copyAnew } from '../../src/testbed/sim/world/mesh-changes.ts'
+import { type Mesh, meshSideOn } from '../../src/testbed/sim/world/mesh.ts'
+import { Site, type SitePlan } from '../bench/site-life/site.ts'
+
+const VMS = 6
+const STORAGE_PATH = 1
+
+/** Each volume draws its own order. */
+async function siteOf(change: Partial<SitePlan> = {}): Promise<Site> {
+  const volumes = Array.from({ length: VMS }, () => ({ home: 'b2', replicas: ['a1', 'b1'] }))
+  const times = { rebootMs: [20_000, 20_000], watchdogMs: 5_000 } as const
+  const site = new Site({ seed: 1, nodesOfRooms: [2, 2], paths: 2, hasReconnectRaces: true, ...times, volumes, ...change })
+  await site.wait(10_000)
+  site.beginEvent()
+  return site
+}
+
+function cutStorage(site: Site, from: string, others: readonly string[]): void {
+  for (const to of others) site.apply({ kind: 'cut', from, to, isOneWay: false, path: STORAGE_PATH })
+}
+
+const indexOf = ({ world }: Site, name: string): number => world.nodes.findIndex((node) => node.name === name)
+const countOf = ({ world }: Site, name: string): number => world.counts.get(name) ?? 0
+const risesOf = ({ sides }: Mesh): number => sides.flatMap(({ ends }) => ends.filter(({ signals }) => signals.raisedOwnDisk)).length
+
+test('a writer resumes although one replica got a new disk while it was cut off', async () => {
+  const site = await siteOf()
+  cutStorage(site, 'b2', ['a1', 'b1'])
+  await site.wait(2_500)
+  for (const volume of site.world.volumes) copyAnew(volume, indexOf(site, 'b1'), 60_000)
+  await site.wait(1_000)
+  site.apply({ kind: 'heal' })
+  await site.wait(10_000)
+  expect(site.harm([])).toMatchObject({ violations: [], down: 0, killed: 0 })
+})
+
+test('a restarted agent continues the hold', async () => {
+  const site = await siteOf()
+  cutStorage(site, 'a1', ['b1', 'b2'])
+  await site.wait(2_500)
+  site.apply({ kind: 'install', target: 'a1', backMs: 500 })
+  await site.wait(2_000)
+  site.apply({ kind: 'heal' })
+  cutStorage(site, 'a1', ['b2'])
+  await site.wait(3_000)
+  const disks = site.world.volumes.map((volume) => meshSideOn(volume, indexOf(site, 'a1'))?.disk)
+  site.apply({ kind: 'heal' })
+  await site.wait(10_000)
+  expect([new Set(disks), new Set(site.world.volumes.map(risesOf))]).toEqual([new Set(['UpToDate']), new Set([0])])
+  expect(site.harm([])).toMatchObject({ violations: [], down: 0, copiedKib: 0 })
+})
+
+test('the agents open a connection again that DRBD refused because a satellite missed a migration', async () => {
+  const site = await siteOf()
+  site.apply({ kind: 'cut', from: 'a1', to: 'api', isOneWay: false })
+  for (let vm = 0; vm < VMS; vm++) site.apply({ kind: 'migrate', vm, to: 'a2' })
+  await site.wait(250)
+  for (const side of site.world.volumes.flatMap(({ sides }) => sides))
+    for (const end of side.ends) if ([side.node, end.peer].includes(indexOf(site, 'a1'))) end.connection = 'Connecting'
+  await site.wait(2_000)
+  const isRefused = ({ sides }: Mesh): boolean => sides.some(({ ends }) => ends.some(({ connection }) => connection === 'StandAlone'))
+  expect(site.world.volumes.every(isRefused)).toBe(true)
+  site.apply({ kind: 'heal' })
+  await site.wait(45_000)
+  expect([site.world.volumes.some(isRefused), site.harm([]).down]).toEqual([false, 0])
+})
+
+test('a writer that lost its replicas one after the other costs no full copy when both return', async () => {
+  const site = await siteOf({ nodesOfRooms: [3, 3] })
+  site.apply({ kind: 'power-off', target: 'b1' })
+  await site.wait(25_000)
+  site.apply({ kind: 'power-off', target: 'a1' })
+  await site.wait(25_000)
+  for (const target of ['a1', 'b1']) site.apply({ kind: 'power-on', target })
+  await site.wait(150_000)
+  expect([countOf(site, 'drbd copy-all'), site.suspects, site.harm([])]).toMatchObject([0, [], { violations: [], down: 0 }])
+  // Only a write that hung at the second loss can miss a replica.
+  expect(site.harm([]).copiedKib).toBeLessThanOrEqual(4 * VMS)
+})

@@ -1,0 +1,74 @@
+/** Two connected replicas that DRBD leaves out of sync for good. */
+import { describe, expect, test } from 'vitest'
+import { rebootAnswer } from '../../src/report/conditions/reboot.ts'
+import { localMs } from '../../src/testbed/sim/node/process.ts'
+import { endTo, type Mesh, type MeshEnd, type MeshSide, meshSideOn, signalOn } from '../../src/testbed/sim/world/mesh.ts'
+import type { SimNode } from '../../src/testbed/sim/world/world.ts'
+import { Site } from '../bench/site-life/site.ts'
+
+async function siteWithVmOn(home: string): Promise<Site> {
+  const site = new Site({ seed: 1, nodesOfRooms: [2, 2], watchdogMs: 5_000, volumes: [{ home, replicas: ['a1', 'b1'] }] })
+  await site.wait(15_000)
+  site.beginEvent()
+  return site
+}
+
+const nodeOf = ({ world }: Site, name: string): SimNode => world.nodeByName.get(name) as SimNode
+
+function endOf(site: Site, from: string, to: string): readonly [Mesh, MeshSide, MeshEnd] {
+  const mesh = site.world.volumes[0] as Mesh
+  const side = meshSideOn(mesh, nodeOf(site, from).index) as MeshSide
+  mesh.changes += 1
+  return [mesh, side, endTo(side, nodeOf(site, to).index) as MeshEnd]
+}
+
+const alarmsOf = ({ world }: Site): readonly string[] =>
+  world.nodes.flatMap(({ storage }) => storage?.runtime.status().alarms.map(({ kind }) => kind) ?? [])
+
+function mayReboot(site: Site, name: string): boolean | undefined {
+  const node = nodeOf(site, name)
+  const { state, storage } = node
+  if (!state || !storage) return undefined
+  const { reported, facts } = storage.runtime
+  return rebootAnswer({ state, nowMs: localMs(site.world, node), reported, own: facts()?.own }, name).isAllowed
+}
+
+describe('after a resync that DRBD prepared and never began', () => {
+  async function stranded(home: string): Promise<Site> {
+    const site = await siteWithVmOn(home)
+    endOf(site, 'b1', 'a1')[2].isStranded = true
+    await site.wait(5_000)
+    return site
+  }
+
+  test('the VM restarts if its room is lost half a minute later', async () => {
+    const site = await stranded('b2')
+    await site.wait(25_000)
+    site.apply({ kind: 'power-off', target: 'b' })
+    await site.wait(40_000)
+    expect([site.writers[0]?.[0], site.harm([]).violations]).toEqual(['a', []])
+  })
+
+  test('a reboot is refused until the agents have reconnected the replicas, and then stops no VM', async () => {
+    const site = await stranded('a2')
+    const before = mayReboot(site, 'b1')
+    await site.wait(25_000)
+    expect([before, mayReboot(site, 'b1')]).toEqual([false, true])
+    site.apply({ kind: 'shutdown', target: 'b1', backMs: 300_000 })
+    await site.wait(40_000)
+    expect([site.writers, site.harm([]).killed]).toEqual([['a2'], 0])
+  })
+})
+
+test('blocks that a verify found to differ raise an alarm, until an operator chooses a replica', async () => {
+  const site = await siteWithVmOn('b2')
+  for (const [mesh, side, end] of [endOf(site, 'a1', 'b1'), endOf(site, 'b1', 'a1')]) {
+    signalOn(mesh, side, end, 'verified')
+    end.marks = 16
+  }
+  await site.wait(60_000)
+  expect([alarmsOf(site), site.harm([]).copiedKib]).toEqual([['replicas-differ', 'replicas-differ'], 0])
+  expect(nodeOf(site, 'a1').storage?.runtime.useReplica('vm0', 'ada').isAccepted).toBe(true)
+  await site.wait(20_000)
+  expect([alarmsOf(site), site.world.counts.get('drbd copy-all'), site.harm([]).violations]).toEqual([[], 1, []])
+})
