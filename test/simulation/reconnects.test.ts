@@ -76,6 +76,7 @@ test('a writer that lost its replicas one after the other costs no full copy whe
   for (const target of ['a1', 'b1']) site.apply({ kind: 'power-on', target })
   await site.wait(150_000)
   expect([countOf(site, 'drbd copy-all'), site.suspects, site.harm([])]).toMatchObject([0, [], { violations: [], down: 0 }])
-  // Only a write that hung at the second loss can miss a replica.
+  // Only a write that hung at the second loss can miss a replica, and no VM reads that one meanwhile.
+  expect([...site.world.counts.keys()].filter((name) => name.startsWith('exception'))).toEqual([])
   expect(site.harm([]).copiedKib).toBeLessThanOrEqual(4 * VMS)
 })

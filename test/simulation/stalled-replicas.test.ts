@@ -60,15 +60,31 @@ describe('after a resync that DRBD prepared and never began', () => {
   })
 })
 
-test('blocks that a verify found to differ raise an alarm, until an operator chooses a replica', async () => {
+async function afterVerify(): Promise<Site> {
   const site = await siteWithVmOn('b2')
   for (const [mesh, side, end] of [endOf(site, 'a1', 'b1'), endOf(site, 'b1', 'a1')]) {
     signalOn(mesh, side, end, 'verified')
     end.marks = 16
   }
-  await site.wait(60_000)
+  await site.wait(20_000)
+  return site
+}
+
+test('blocks that a verify found to differ raise an alarm, until an operator chooses a replica', async () => {
+  const site = await afterVerify()
   expect([alarmsOf(site), site.harm([]).copiedKib]).toEqual([['replicas-differ', 'replicas-differ'], 0])
   expect(nodeOf(site, 'a1').storage?.runtime.useReplica('vm0', 'ada').isAccepted).toBe(true)
+  await site.wait(20_000)
+  expect([alarmsOf(site), site.world.counts.get('drbd copy-all'), site.harm([]).violations]).toEqual([[], 1, []])
+})
+
+test('if an operator chooses both of two replicas that differ, the next choice decides', async () => {
+  const site = await afterVerify()
+  const choose = (name: string) => nodeOf(site, name).storage?.runtime.useReplica('vm0', 'ada')
+  for (const name of ['a1', 'b1']) choose(name)
+  await site.wait(10_000)
+  expect([site.suspects, site.harm([]).copiedKib]).toEqual([['vm0 on a1', 'vm0 on b1'], 0])
+  choose('b1')
   await site.wait(20_000)
   expect([alarmsOf(site), site.world.counts.get('drbd copy-all'), site.harm([]).violations]).toEqual([[], 1, []])
 })

@@ -64,7 +64,6 @@ export function repairReading(
     self,
     resource,
     previous: resource,
-    hasVanished: false,
     isSuspect: false,
     reportOf: (peer) => {
       const ends = reportsOn(self, said)(peer)

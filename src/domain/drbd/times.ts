@@ -37,6 +37,8 @@ export const RECONNECT_TIMEOUT_MS = 10_000
 export const CONNECT_RETRY_MS = 5_000
 /** The same after many refusals. Long enough for an operator's two commands; a writer can stay frozen for this long after the cause has passed. */
 export const MAX_CONNECT_RETRY_MS = 60_000
+/** A connection that DRBD has refused for this long raises an alarm. More than the first two retries; a VM may be frozen meanwhile. */
+export const REFUSED_AFTER_MS = 30_000
 /** The longest hold. More than the outage of all switches that a site outlasts; the replicas stay apart for this long if the writer is gone. */
 export const MAX_HOLD_MS = 240_000
 

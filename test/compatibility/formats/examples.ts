@@ -229,7 +229,7 @@ const volume: Full<SavedVolume> = {
   isTaken: true,
   left: peers,
   frozen: { peers: ['b1'], isPaused: true },
-  suspicion: { kind: 'full', isIncomplete: false },
+  suspicion: { kind: 'full' },
   rollbackSource: 'b1',
   accused: new Map([['b1', { need: 'full', atMs: 5, signal: 0, isChosen: true }]]),
   awaitingResync: peers,

@@ -1,5 +1,5 @@
 /** b1 has lost the other replica a1 and the diskless writer a2 at one second. */
-import { expect, test } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import { snapshotOf } from '../../../../test/support/drbd-node.ts'
 import { AWAY, type End, volumeWith, WRITER } from '../../../../test/support/repair-readings.ts'
 import { storageEntry } from '../../../../test/support/storage-entry.ts'
@@ -18,7 +18,7 @@ const facts: HoldFacts = {
   memory: memoryAt(1_000),
   isVoter: () => true,
   lastFence: 3,
-  reportOf: () => undefined,
+  reportAfter: () => undefined,
   nowMs: 1_000,
 }
 
@@ -32,7 +32,6 @@ test.each<[string, Partial<HoldFacts>]>([
   ['the writer is back', { resource: cutOff({}, { a2: WRITER }) }],
   ['the other replica is still connected', { resource: cutOff({}, { a1: {} }) }],
   ['the disk is Outdated', { resource: cutOff({ disk: 'Outdated' }) }],
-  ['the disk is Inconsistent', { resource: cutOff({ disk: 'Inconsistent' }) }],
   ['the time limit has passed', { nowMs: 1_000 + MAX_HOLD_MS }],
   ['any node has been fenced since', { lastFence: 4 }],
   ['the peers are fenced', { isVoter: () => false }],
@@ -43,10 +42,24 @@ test.each<[string, Partial<HoldFacts>]>([
   expect(heldPeers({ ...facts, ...change }).size).toBe(0)
 })
 
-test.each(['Inconsistent', 'Attaching'] as const)('a replica that is %s keeps the writer out until its source has met that', (disk) => {
-  const held = (report: readonly StorageEntry[] | undefined, a1: End = {}) => [
-    ...heldPeers({ ...facts, resource: cutOff({ disk }, { a1 }), reportOf: (peer) => (peer === 'a1' ? report : undefined) }),
-  ]
-  const [apart, together] = [false, true].map((isConnected) => [storageEntry('a2', { isConnected })])
-  expect([held(apart), held(together), held(undefined), held(apart, AWAY)]).toEqual([['a2'], [], [], []])
+describe.each(['Inconsistent', 'Attaching'] as const)('a replica that is %s', (disk) => {
+  const held = (node: string, end: Partial<StorageEntry>, receivedAtMs = 2_000) => {
+    const report = [storageEntry(node === 'a1' ? 'a2' : 'a1', { isPrimary: node === 'a2', ...end })]
+    const reportAfter = (peer: string, atMs: number) => (peer === node && receivedAtMs > atMs ? report : undefined)
+    return [...heldPeers({ ...facts, resource: cutOff({ disk }), reportAfter })]
+  }
+
+  test.each([
+    ['the writer has no complete replica', held('a2', { isPeerUpToDate: false })],
+    ['the other replica has lost the writer too', held('a1', { isConnected: false })],
+    ['the writer has only an incomplete replica', held('a1', { repair: { isIncomplete: true } })],
+    ['the writer has only a replica without a disk', held('a1', { isDetached: true })],
+    ['all reports are older than the loss', held('a2', {}, 900)],
+  ])('keeps the writer out while %s', (_, peers) => {
+    expect(peers).toEqual(['a2'])
+  })
+
+  test('admits it once either agent reports that it has a complete replica, or no longer writes', () => {
+    expect([held('a1', {}), held('a2', {}), held('a2', { isPeerUpToDate: false, isPrimary: false })]).toEqual([[], [], []])
+  })
 })

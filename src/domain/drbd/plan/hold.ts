@@ -22,14 +22,15 @@ export interface HoldFacts {
   readonly isVoter: (node: string) => boolean
   /** The epoch of the latest fence of any node. */
   readonly lastFence: number
-  readonly reportOf: (peer: string) => readonly StorageEntry[] | undefined
+  /** A peer's report, if it arrived after that time. */
+  readonly reportAfter: (peer: string, atMs: number) => readonly StorageEntry[] | undefined
   readonly nowMs: number
 }
 
 const NOBODY: ReadonlySet<string> = new Set()
 
 /** The peers that stay disconnected. */
-export function heldPeers({ resource, shown, memory, isVoter, lastFence, reportOf, nowMs }: HoldFacts): ReadonlySet<string> {
+export function heldPeers({ resource, shown, memory, isVoter, lastFence, reportAfter, nowMs }: HoldFacts): ReadonlySet<string> {
   const { role, connections } = resource
   const isAway = (one: Connection): boolean => one.connectionState !== 'Connected' && isVoter(one.peer) && isFreezing(shown, one)
   const isLostWriter = (one: Connection): boolean => {
@@ -40,10 +41,14 @@ export function heldPeers({ resource, shown, memory, isVoter, lastFence, reportO
   if (writers.length === 0 || role !== 'Secondary' || isDiskless(resource) || hasDisk(resource, 'Outdated')) return NOBODY
   if (hasDisk(resource, 'UpToDate') || hasDisk(resource, 'Consistent'))
     return namesOf(connections.filter((one) => !isDisklessPeer(one) && isAway(one)))
-  // Only a source can tell when the writer is back.
-  const sources = connections.filter((one) => hasDisk(one, 'UpToDate')).flatMap(({ peer }) => reportOf(peer) ?? [])
-  const isMissed = ({ peer }: Connection): boolean => !sources.some((end) => end.peer === peer && end.isConnected)
-  return sources.length === 0 ? NOBODY : namesOf(writers.filter(isMissed))
+  const isServed = ({ peer: writer }: Connection): boolean => {
+    const endsOf = (node: string): readonly StorageEntry[] => reportAfter(node, memory?.get(writer)?.lostAtMs ?? nowMs) ?? []
+    const servesIt = (end: StorageEntry): boolean =>
+      end.peer === writer && end.isConnected && end.isDetached !== true && end.repair?.isIncomplete !== true
+    // Either agent may be down.
+    return endsOf(writer).some((end) => end.isPeerUpToDate || !end.isPrimary) || connections.some(({ peer }) => endsOf(peer).some(servesIt))
+  }
+  return namesOf(writers.filter((one) => !isServed(one)))
 }
 
 const namesOf = (connections: readonly Connection[]): ReadonlySet<string> => new Set(connections.map(({ peer }) => peer))

@@ -22,7 +22,7 @@ import type { SurvivorView } from './survivor-view.ts'
 import { doubtAboutData, planPromotion, planSurvivor } from './survivor.ts'
 import { judgeReplica } from '../volume/verdict.ts'
 import { leavingNodes } from '../site/reports.ts'
-import { connectionView, holdOf, repairView, type PlanFacts, reportOn, survivorView } from './views.ts'
+import { connectionView, holdOf, mayRetry, repairView, type PlanFacts, reportOn, survivorView } from './views.ts'
 
 export function nextStep(facts: PlanFacts, snapshot: KnownDrbd, resource: Resource): NextStep {
   const { state, stalls, refusals, copies, nowMs } = facts
@@ -36,12 +36,10 @@ export function nextStep(facts: PlanFacts, snapshot: KnownDrbd, resource: Resour
   const reads = planReads(view, step.kind === 'run' && step.command.kind === 'resume-io')
   // Only the cut of a fenced peer and a demotion are more urgent.
   if (step.kind === 'run' && (!reads || step.command.kind === 'disconnect-force' || step.command.kind === 'secondary-force')) return step
-  const held = holdOf(facts, membership, resource)
-  const mayConnect = (peer: string): boolean =>
-    !held.has(peer) && !facts.tried.has(peer) && targetState(connectionView(facts, membership, resource), peer) === 'unchanged'
+  const mayConnect = (connection: Connection): boolean => mayRetry(facts, membership, resource, connection)
   const repair =
     reads ??
-    planHold(resource, held) ??
+    planHold(resource, holdOf(facts, membership, resource)) ??
     planReconnect(resource, stalls, nowMs) ??
     (copies && (planRetry(resource, refusals, mayConnect, nowMs) ?? planCopy(view)))
   return repair ? { ...repair, isFree: isFree(step) } : step

@@ -25,6 +25,7 @@ const viewOf = (self: string, resource: Resource, change: Partial<RepairView>): 
   lastCopy: undefined,
   awaitsWriter: false,
   unread: new Set(),
+  late: new Set(),
   ...change,
 })
 
@@ -98,6 +99,12 @@ describe('the diskless writer', () => {
       reads(writer(), { ...isOff, suspects: new Map(), reportOf: () => ends })
     const reports = [undefined, [storageEntry('a2', { isOwnUpToDate: false })], [storageEntry('a2')]]
     expect(reports.map(reporting)).toEqual([undefined, undefined, 'reads-on'])
+  })
+
+  test('stops reading a late replica while it is frozen, unless that will be its only one', () => {
+    const [frozen, late] = [writer(AWAY, true), { suspects: new Map(), late: new Set(['b1']) }]
+    const withQuorum = { ...late, shown: shownOf(frozen, [], 'majority') }
+    expect([reads(frozen, late), reads(frozen, late, true), reads(frozen, withQuorum)]).toEqual(['reads-off', undefined, undefined])
   })
 
   test('reads it again before it runs without any other replica', () => {

@@ -27,6 +27,8 @@ export interface RepairView {
   readonly awaitsWriter: boolean
   /** Peers from which this agent has turned reads off. */
   readonly unread: ReadonlySet<string>
+  /** See `lateReplicas`. */
+  readonly late: ReadonlySet<string>
 }
 
 /**
@@ -87,9 +89,9 @@ export const canStopReads = (shown: ShownResource | undefined, connection: Conne
   shown?.quorum === 'off' && isFreezing(shown, connection) && optionsOf(shown, connection)?.allowRemoteRead !== undefined
 
 /** Reports can be missing, as after each new epoch. So a peer that is not read stays suspect until its own agent says otherwise. */
-function isSuspectPeer({ suspects, unread, reportOf }: RepairView, peer: string): boolean {
+function isSuspectPeer({ suspects, unread, late, reportOf }: RepairView, peer: string): boolean {
   const [end] = reportOf(peer) ?? []
-  return suspects.has(peer) || (unread.has(peer) && end?.isOwnUpToDate !== true && end?.isClient !== true)
+  return suspects.has(peer) || late.has(peer) || (unread.has(peer) && end?.isOwnUpToDate !== true && end?.isClient !== true)
 }
 
 /** A diskless writer must not read from a suspect replica, unless that is its last one. */
@@ -101,17 +103,18 @@ function mayStopReading(view: RepairView): boolean {
 
 /** It precedes every other step, so the writer can read its last replica before it is thawed. */
 export function planReads(view: RepairView, isAboutToThaw: boolean): Run | undefined {
-  const { resource, shown, suspects, unread } = view
-  if (suspects.size + unread.size === 0) return undefined
+  const { resource, shown, suspects, unread, late } = view
+  if (suspects.size + unread.size + late.size === 0) return undefined
   const mayStop = mayStopReading(view)
   for (const connection of resource.connections) {
     const { peer, peerNodeId } = connection
     const target = { resource: resource.name, peer, peerNodeId }
     // A frozen writer reads nothing, and DRBD thaws it only when it has its other replicas again.
-    const isUnwanted = isSuspectPeer(view, peer) && (mayStop || (unread.has(peer) && resource.suspended.fencing && !isAboutToThaw))
+    const isOffWhileFrozen = unread.has(peer) || (late.has(peer) && canStopReads(shown, connection))
+    const isUnwanted = isSuspectPeer(view, peer) && (mayStop || (isOffWhileFrozen && resource.suspended.fencing && !isAboutToThaw))
     // LINSTOR's adjust turns reads on again.
     if (isUnwanted && optionsOf(shown, connection)?.allowRemoteRead === true)
-      return { kind: 'run', command: { kind: 'reads-off', ...target }, why: `the replica on ${peer} is suspect` }
+      return { kind: 'run', command: { kind: 'reads-off', ...target }, why: `the replica on ${peer} may lack writes` }
     if (!isUnwanted && unread.has(peer))
       return { kind: 'run', command: { kind: 'reads-on', ...target }, why: `the replica on ${peer} may be read again` }
   }
@@ -132,10 +135,14 @@ export function planReconnect(resource: Resource, stalls: Stalls, nowMs: number)
   }
 }
 
-/** @param mayConnect no fence and no hold keeps that peer out */
-export function planRetry(resource: Resource, refusals: Refusals, mayConnect: (peer: string) => boolean, nowMs: number): Run | undefined {
-  const isDue = ({ peer, connectionState }: Connection): boolean =>
-    connectionState === 'StandAlone' && isRetryDue(refusals.get(peer), nowMs) && mayConnect(peer)
+export function planRetry(
+  resource: Resource,
+  refusals: Refusals,
+  mayConnect: (one: Connection) => boolean,
+  nowMs: number,
+): Run | undefined {
+  const isDue = (one: Connection): boolean =>
+    one.connectionState === 'StandAlone' && isRetryDue(refusals.get(one.peer), nowMs) && mayConnect(one)
   const refused = resource.connections.find(isDue)
   if (refused === undefined) return undefined
   const { peer, peerNodeId } = refused

@@ -6,9 +6,10 @@ import { nodeProof } from '../../../consensus/protocol/proof.ts'
 import { isKilling } from '../../../consensus/protocol/running.ts'
 import type { State } from '../../../consensus/protocol/state.ts'
 import { entriesFor, type Need, type StorageEntry, type StorageReports } from '../../../consensus/wire/storage-report.ts'
-import type { ConnectionView } from './connections.ts'
+import { type ConnectionView, targetState } from './connections.ts'
 import { optionsOf } from '../volume/freeze-mode.ts'
 import {
+  type Connection,
   connectionTo,
   isAllConnected,
   isResyncTarget,
@@ -16,6 +17,7 @@ import {
   isDetached,
   isDiskless,
   isDisklessPeer,
+  markedKib,
   type Resource,
 } from '../model.ts'
 import type { ShownResource } from '../adapter/show.ts'
@@ -23,6 +25,7 @@ import type { SurvivorView } from './survivor-view.ts'
 import { suspectPeers } from '../volume/accusations.ts'
 import { heldPeers } from './hold.ts'
 import { canStopReads, type RepairView } from './repair.ts'
+import { lateReplicas } from '../volume/old-generation.ts'
 import type { Refusals } from '../volume/refusals.ts'
 import type { Stalls } from '../volume/stalls.ts'
 import { CURRENT, judgeReplica, type Verdict, type VerdictView } from '../volume/verdict.ts'
@@ -106,11 +109,29 @@ export function holdOf(facts: PlanFacts, membership: Membership, resource: Resou
   const isVoter = (node: string): boolean => isVoterIn(membership, node)
   if (isAllConnected(resource) || !isVoter(state.self.node) || isKilling(state)) return NOBODY
   const lastFence = Math.max(...membership.members.map((member) => member.lastFence))
-  const reportOf = (peer: string) => reportOn(facts, membership, resource.name, peer)
-  return heldPeers({ resource, shown, memory: saved.memory, isVoter, lastFence, reportOf, nowMs })
+  const reportAfter = (peer: string, atMs: number) =>
+    (facts.reports.complete.get(peer as NodeId)?.receivedAtMs ?? -Infinity) > atMs
+      ? reportOn(facts, membership, resource.name, peer)
+      : undefined
+  return heldPeers({ resource, shown, memory: saved.memory, isVoter, lastFence, reportAfter, nowMs })
 }
 
 const isVoterIn = (membership: Membership, node: string): boolean => memberOf(membership, node as NodeId)?.standing === 'voting'
+
+/**
+ * Whether a connection that DRBD has refused may be tried again. A split brain is left to the operator, because `--discard-my-data`
+ * outlasts a disconnect: a retry would carry out a choice that the operator has cancelled.
+ */
+export function mayRetry(facts: PlanFacts, membership: Membership, resource: Resource, connection: Connection): boolean {
+  const { peer } = connection
+  const view = connectionView(facts, membership, resource)
+  const mayBeSplit =
+    markedKib(connection) > 0 &&
+    optionsOf(facts.shown, connection)?.allowTwoPrimaries !== true &&
+    reportOn(facts, membership, resource.name, peer)?.[0]?.isOwnUpToDate !== false
+  const isLeftToDrbd = targetState(view, peer) === 'unchanged' && !view.held.has(peer) && !view.tried.has(peer)
+  return isLeftToDrbd && !mayBeSplit && mayBeRead(facts, membership, resource, peer as NodeId)
+}
 
 export function repairView(facts: PlanFacts, membership: Membership, resource: Resource): RepairView {
   const { state, saved, shown, copies, currentReplicas } = facts
@@ -132,6 +153,7 @@ export function repairView(facts: PlanFacts, membership: Membership, resource: R
     lastCopy,
     awaitsWriter,
     unread: saved.unread ?? NOBODY,
+    late: lateReplicas(saved, resource, (peer) => reportOf(peer) !== undefined, facts.nowMs),
   }
 }
 

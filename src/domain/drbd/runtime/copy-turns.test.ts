@@ -32,3 +32,9 @@ test('no copy begins while this node or the target takes part in another one', (
   other.suspects = new Map([['b1', 'copying']])
   expect(turnsAt(0, [volume, other], [volume])).toEqual([false])
 })
+
+test('a volume whose copy keeps failing holds up no other', () => {
+  const all = suspected(100, 0)
+  Object.assign(all[0] ?? {}, { failure: 'refused' })
+  expect(turnsAt(0, all)[1]).toBe(true)
+})

@@ -15,7 +15,9 @@ export function takeTurnToCopy(volume: UpVolume, all: readonly UpVolume[], ofTar
   volume.askedToCopy = { sinceMs, atMs: nowMs }
   const isAboutToAsk = ({ suspects }: UpVolume): boolean => nowMs - sinceMs < ASKS_EVERY_MS && [...suspects.values()].includes('full')
   const goesFirst = (other: UpVolume): boolean =>
-    (other.priority ?? -Infinity) > (volume.priority ?? -Infinity) && (isWaiting(other) || isAboutToAsk(other))
+    (other.priority ?? -Infinity) > (volume.priority ?? -Infinity) &&
+    other.failure === undefined &&
+    (isWaiting(other) || isAboutToAsk(other))
   return (
     ofTarget.every(({ repair }) => repair?.suspicion !== 'copying') &&
     all.every((other) => other === volume || !(other.isCopying(nowMs) || goesFirst(other)))

@@ -20,7 +20,7 @@ export type RepairFacts = Pick<AccusationReading, 'self' | 'reportOf' | 'isFence
 }
 
 export function reviewRepair(volume: UpVolume, volumes: Volumes, facts: RepairFacts): void {
-  const { resource, previous, hasVanished, lastWriting, saved } = volume
+  const { resource, previous, lastWriting, saved } = volume
   const { self, reportOf, nowMs } = facts
   // An operator may choose this replica before its agent hears of an accusation. The choice stands, so the other replicas need a full copy.
   const isOverruled = (peer: string): boolean => facts.isApprovedOver(peer) && accusationIn(endTo(reportOf(peer), self)) !== undefined
@@ -37,9 +37,10 @@ export function reviewRepair(volume: UpVolume, volumes: Volumes, facts: RepairFa
     ...facts,
     resource,
     previous,
-    hasVanished,
     isSuspect: saved.suspicion !== undefined,
-    isChosenOver: (peer: string) => overruled.includes(peer) || known?.get(peer)?.isChosen === true,
+    // If an operator has chosen both, both become suspect, and the next choice counts.
+    isChosenOver: (peer: string) =>
+      overruled.includes(peer) || (known?.get(peer)?.isChosen === true && endTo(reportOf(peer), self)?.repair?.isChosen !== true),
     isRemembered: (peer: string) => saved.memory?.has(peer) === true,
   }
   const { mirrors, leftOut } = nextMirrors(saved.mirrors, reading, lastWriting)
@@ -54,15 +55,19 @@ export function reviewRepair(volume: UpVolume, volumes: Volumes, facts: RepairFa
     mirrors,
     suspicion,
     rollbackSource: suspicion && (source?.peer ?? self),
-    differing: nextDiffering(saved.differing, stalls, reading, suspicion !== undefined || suspects.size > 0),
+    // A suspicion that needs a full copy takes the place of a known difference.
+    differing: nextDiffering(
+      suspicion?.kind === 'full' ? undefined : saved.differing,
+      stalls,
+      reading,
+      suspicion !== undefined || suspects.size > 0,
+    ),
   } satisfies Partial<SavedVolume>
   volumes.change(volume, change, !isSameData(repairAsJson(saved), repairAsJson({ ...saved, ...change })))
   Object.assign(volume, { suspects, overruled, stalls, previous: resource, resync: nextProgress(volume.resync, resource, nowMs) })
   const priority = suspects.size === 0 ? undefined : writerPriority(volume, facts)
   if (priority !== volume.priority) volumes.outdate(Object.assign(volume, { priority }))
   volume.unanswered = nextUnanswered(volume.unanswered, resource, nowMs)
-  // LINSTOR brings a resource up before it attaches the disk.
-  volume.hasVanished &&= resource.volumes.every(({ diskState }) => ['Diskless', 'Attaching', 'Negotiating'].includes(diskState))
   if (resource.role !== 'Primary') volume.lastWriting = undefined
   else if (isWriting(resource)) volume.lastWriting = resource
 }

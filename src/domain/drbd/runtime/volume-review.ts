@@ -101,14 +101,16 @@ export class VolumeReview {
       afterReading(saved, memory, (peer) => isUnfenced(peer) && !isCommandUnderWay),
     )
     volumes.change(volume, { memory }, !isSameMemory(before, memory))
-    volumes.change(volume, afterLostWrites(volume.saved, resource))
+    const reportOf = (peer: string) => now && peers.on(name, peer as NodeId, now, nowMs)
+    const mayWrite = (peer: string): boolean => isUnfenced(peer) && reportOf(peer)?.ends[0]?.isFrozen !== true
+    volumes.change(volume, afterLostWrites(volume.saved, resource, mayWrite))
     const isVoter = (node: string): boolean => now !== undefined && memberOf(now, node as NodeId)?.standing === 'voting'
     const isWanted = (one: Connection): boolean =>
       [this.#self, one.peer].every(isVoter) && isFreezing(shown, one) && !volume.keepsClosed(one.peer)
     volume.refusals = nextRefusals(volume.refusals, resource, isWanted, nowMs)
     reviewRepair(volume, volumes, {
       self: this.#self,
-      reportOf: (peer) => now && peers.on(name, peer as NodeId, now, nowMs),
+      reportOf,
       isFenced: (peer) => !isUnfenced(peer),
       isApprovedOver: (peer) =>
         now !== undefined && saved.approval?.fences.has(peer) === true && approvedBy(saved.approval, now) !== undefined,

@@ -50,7 +50,7 @@ describe('a volume that DRBD no longer lists', () => {
     verdict: { kind: 'current', epoch: 0, bases: new Map() },
     approval: { by: 'ada', fences: new Map([['b1', 1]]) },
   }
-  const marked: SavedVolume = { ...trusted, suspicion: { kind: 'full', isIncomplete: false }, formerQuorum: 'majority' }
+  const marked: SavedVolume = { ...trusted, suspicion: { kind: 'full' }, formerQuorum: 'majority' }
   function vanished(saved: SavedVolume) {
     const volumes = startedWith(saved)
     volumes.take(up)

@@ -34,6 +34,18 @@ describe('a peer is accused', () => {
     )
   })
 
+  test('if a mark is left when a third replica has resynced it', () => {
+    expect(need(marked, { previous: withB1({ peerDiskState: 'Inconsistent', outOfSyncKib: 4 }) })).toBe('marks')
+  })
+
+  test('in full if it missed the writes of a diskless writer without a fence, and returns without a resync', () => {
+    const afterAbsence = (own: Parameters<typeof volumeWith>[1], a2: End) => {
+      const away = withB1({ ...AWAY, outOfSyncKib: 4 }, own, a2)
+      return need(withB1({}, own, a2), { previous: away }, next(away, { previous: withB1(AWAY, own, a2) }))
+    }
+    expect([afterAbsence({}, WRITER), afterAbsence({ role: 'Primary' }, { ...WRITER, peerRole: 'Secondary' })]).toEqual(['full', undefined])
+  })
+
   test('if the local Primary sends it no writes', () => {
     const skipping = volumeWith({ b1: { peerDiskState: 'Outdated', outOfSyncKib: 4 } }, { role: 'Primary' })
     expect(need(skipping, { previous: skipping })).toBe('marks')

@@ -55,11 +55,11 @@ export function alarmsOf({ resource, saved, stalls, refusals }: AlarmedVolume, f
         `the writer of ${name} is frozen: DRBD has no connection to ${peer}, which is alive. Repair the storage network between them, and it resumes`,
       )
     if (isWriter && isSkippedPeer(connection)) accused.add(peer)
-    if (isRefusedForGood(refusals?.get(peer)))
+    if (isRefusedForGood(refusals?.get(peer), facts.nowMs))
       raise(
         'connection-refused',
         peer,
-        `DRBD keeps refusing the connection of ${name} to ${peer}: find the cause in the kernel's log (docs/drbd-repairs.md#a-refused-connection)`,
+        `DRBD has closed the connection of ${name} to ${peer}, and it stays down: find the cause in the kernel's log (docs/drbd-repairs.md#a-refused-connection)`,
       )
     if (isStuckForGood(stalls?.get(peer), facts.nowMs))
       raise(

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { AWAY, type End, repairReading, volumeWith } from '../../../../test/support/repair-readings.ts'
-import { type Mirrors, nextMirrors } from './old-generation.ts'
+import { lateReplicas, type Mirrors, nextMirrors } from './old-generation.ts'
 
 /** The replicas that the diskless writer a2 has left out after these readings. The last one is not frozen. */
 function leftOut(...readings: readonly Readonly<Record<string, End>>[]): readonly string[] {
@@ -29,4 +29,15 @@ test('a writer that has kept a replica starts a new generation, so DRBD resyncs 
 
 test('a replica that was Consistent just before its loss is left out too', () => {
   expect(leftOut(both, { a1: {}, b1: { peerDiskState: 'Consistent' } }, none, onlyA1)).toEqual(['b1'])
+})
+
+test('a live replica that the writer had not been writing to is late, until three seconds after the thaw', () => {
+  const unread = new Set(['b1'])
+  const late = (mirrors: Mirrors, nowMs = 0, isAlive = true) => [
+    ...lateReplicas({ mirrors, unread }, volumeWith(none), () => isAlive, nowMs),
+  ]
+  const frozen = { peers: ['a1'], hasLostAll: true }
+  const writing = volumeWith(both, { role: 'Primary', disk: 'Diskless' })
+  const resumed = nextMirrors(frozen, repairReading('a2', writing, { nowMs: 1_000 }), undefined).mirrors as Mirrors
+  expect([late(frozen), late(frozen, 0, false), late(resumed, 3_999), late(resumed, 4_000)]).toEqual([['b1'], [], ['b1'], []])
 })

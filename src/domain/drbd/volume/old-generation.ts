@@ -4,7 +4,8 @@
  * A writer that continues without a replica starts a new data generation, so DRBD resyncs that replica later. But one that has lost all its
  * replicas resumes in the old generation (seen on DRBD 9.3.3). A replica that is absent then looks complete at its return, and is not.
  */
-import { type Connection, connectionTo, hasDisk, isConnectedUpToDate, isDiskless, type Resource } from '../model.ts'
+import { type Connection, connectionTo, hasDisk, isConnectedUpToDate, isDiskless, isDisklessPeer, type Resource } from '../model.ts'
+import { SUSPICION_SETTLE_MS } from '../times.ts'
 import type { RepairReading } from './suspicion.ts'
 
 export interface Mirrors {
@@ -12,6 +13,8 @@ export interface Mirrors {
   readonly peers: readonly string[]
   /** It has lost each of them since. */
   readonly hasLostAll: boolean
+  /** When it last resumed after that. Not saved. */
+  readonly resumedAtMs?: number | undefined
 }
 
 const isSuspended = ({ suspended }: Resource): boolean => suspended.fencing || suspended.noData || suspended.quorum || suspended.user
@@ -30,7 +33,7 @@ function wasLost(peer: string, resource: Resource, lastWriting: Resource | undef
 /** @returns also the replicas without which the writer has resumed in the old generation. */
 export function nextMirrors(
   before: Mirrors | undefined,
-  { resource }: RepairReading,
+  { resource, nowMs }: RepairReading,
   lastWriting: Resource | undefined,
 ): { readonly mirrors: Mirrors | undefined; readonly leftOut: readonly string[] } {
   if (resource.role !== 'Primary' || !isDiskless(resource)) return { mirrors: undefined, leftOut: [] }
@@ -42,8 +45,24 @@ export function nextMirrors(
     one.connectionState === 'Connected' &&
     (hasDisk(one, 'Consistent') || hasDisk(one, 'Outdated'))
   const peers = resource.connections.filter((one) => isConnectedUpToDate(one) || isStill(one)).map(({ peer }) => peer)
-  return { mirrors: { peers, hasLostAll: false }, leftOut: hasLostAll ? absentMirrors(before, resource) : [] }
+  const resumedAtMs = hasLostAll ? nowMs : before?.resumedAtMs
+  return { mirrors: { peers, hasLostAll: false, resumedAtMs }, leftOut: hasLostAll ? absentMirrors(before, resource) : [] }
 }
 
 const absentMirrors = ({ peers }: Mirrors, resource: Resource): readonly string[] =>
   peers.filter((peer) => connectionTo(resource, peer)?.connectionState !== 'Connected')
+
+/**
+ * The writes that hung at the last loss go only to the replicas that the writer had then. Another one that has caught up since is UpToDate
+ * without them. So it is not read until DRBD has had the time to mark them.
+ */
+export function lateReplicas(
+  { mirrors, unread = new Set() }: { readonly mirrors?: Mirrors | undefined; readonly unread?: ReadonlySet<string> | undefined },
+  { connections }: Resource,
+  isAlive: (peer: string) => boolean,
+  nowMs: number,
+): ReadonlySet<string> {
+  if (mirrors?.hasLostAll !== true) return nowMs - (mirrors?.resumedAtMs ?? -Infinity) < SUSPICION_SETTLE_MS ? unread : new Set()
+  const replicas = connections.filter((one) => !isDisklessPeer(one)).map(({ peer }) => peer)
+  return new Set(replicas.filter((peer) => !mirrors.peers.includes(peer) && isAlive(peer)))
+}

@@ -31,9 +31,10 @@ test.each([
   expect(isRetried(refusals, 600_000, mayConnect)).toBe(false)
 })
 
-test('the third refusal in a row raises an alarm, which lasts until the connection is up', () => {
-  const facts = { living: new Set(['b1']), self: 'a1', mayRepair: true, nowMs: 0 }
-  const kinds = (...ends: readonly End[]) =>
-    alarmsOf({ resource: volumeWith({ b1: AWAY }), saved: {}, refusals: after(ends) }, facts).map(({ kind }) => kind)
-  expect([kinds(...refused(2)), kinds(...refused(3), AWAY), kinds(...refused(3), {}, CLOSED)]).toEqual([[], ['connection-refused'], []])
+test('an alarm begins 30 s after the first refusal, and lasts until the connection is up', () => {
+  const kinds = (nowMs: number, ...ends: readonly End[]) => {
+    const facts = { living: new Set(['b1']), self: 'a1', mayRepair: true, nowMs }
+    return alarmsOf({ resource: volumeWith({ b1: AWAY }), saved: {}, refusals: after(ends) }, facts).map(({ kind }) => kind)
+  }
+  expect([kinds(29_999, CLOSED), kinds(30_000, CLOSED, AWAY), kinds(30_000, CLOSED, {}, CLOSED)]).toEqual([[], ['connection-refused'], []])
 })

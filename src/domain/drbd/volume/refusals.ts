@@ -5,12 +5,13 @@
  * `allow-two-primaries` at different times.
  */
 import type { Connection, Resource } from '../model.ts'
-import { CONNECT_RETRY_MS, MAX_CONNECT_RETRY_MS } from '../times.ts'
+import { CONNECT_RETRY_MS, MAX_CONNECT_RETRY_MS, REFUSED_AFTER_MS } from '../times.ts'
 
 /** None of this is saved. */
 export interface Refusal {
   /** How often it was refused since it was last up. */
   readonly count: number
+  readonly sinceMs: number
   /** Undefined while it is being tried again. */
   readonly closedAtMs: number | undefined
 }
@@ -23,10 +24,10 @@ export function nextRefusals(before: Refusals, { connections }: Resource, isWant
   for (const connection of connections) {
     const { peer, connectionState, signals, isBeingSetUp } = connection
     if (connectionState === 'Connected' || signals?.closedWhileUp !== undefined || isBeingSetUp || !isWanted(connection)) continue
-    const { count = 0, closedAtMs } = before.get(peer) ?? {}
+    const { count = 0, sinceMs = nowMs, closedAtMs } = before.get(peer) ?? {}
     if (connectionState === 'StandAlone')
-      refusals.set(peer, closedAtMs === undefined ? { count: count + 1, closedAtMs: nowMs } : { count, closedAtMs })
-    else if (count > 0) refusals.set(peer, { count, closedAtMs: undefined })
+      refusals.set(peer, { count: closedAtMs === undefined ? count + 1 : count, sinceMs, closedAtMs: closedAtMs ?? nowMs })
+    else if (count > 0) refusals.set(peer, { count, sinceMs, closedAtMs: undefined })
   }
   return refusals.size === 0 && before.size === 0 ? before : refusals
 }
@@ -36,4 +37,5 @@ export const isRetryDue = (refusal: Refusal | undefined, nowMs: number): boolean
   refusal?.closedAtMs !== undefined &&
   nowMs - refusal.closedAtMs >= Math.min(CONNECT_RETRY_MS * 2 ** (refusal.count - 1), MAX_CONNECT_RETRY_MS)
 
-export const isRefusedForGood = (refusal: Refusal | undefined): boolean => (refusal?.count ?? 0) >= 3
+export const isRefusedForGood = (refusal: Refusal | undefined, nowMs: number): boolean =>
+  nowMs - (refusal?.sinceMs ?? nowMs) >= REFUSED_AFTER_MS

@@ -31,7 +31,11 @@ test('a peer that has connected again is no longer marked', () => {
 test('a disk failure clears the replica’s record', () => {
   const saved: SavedVolume = { ...NEW_VOLUME, memory: remembered(['b1']), verdict: { kind: 'unknown', bases: new Map([['b1', 1]]) } }
   const after = (diskState: string, connectionState: string, isClient = false) =>
-    afterLostWrites(saved, { volumes: [{ diskState, isClient }], connections: [{ peer: 'b1', connectionState }] } as unknown as Resource)
+    afterLostWrites(
+      saved,
+      { volumes: [{ diskState, isClient }], connections: [{ peer: 'b1', connectionState }] } as unknown as Resource,
+      () => true,
+    )
   const { memory, verdict } = { ...saved, ...after('Diskless', 'Connecting') }
   expect([memory?.get('b1')?.confirmation, verdict]).toEqual(['none', undefined])
   // A tie-breaker, a disk that is there, and one that DRBD has not attached yet.
@@ -40,10 +44,11 @@ test('a disk failure clears the replica’s record', () => {
 })
 
 test('a disk that is Consistent after a boot loses its record once a writer runs beside it', () => {
-  const isKept = (writer: End, lostAtMs: number) => {
+  const isKept = (writer: End, lostAtMs: number, mayWrite = true) => {
     const saved = { ...NEW_VOLUME, memory: remembered(['a1'], { lostAtMs }) }
-    return afterLostWrites(saved, volumeWith({ a1: AWAY, a2: writer }, { disk: 'Consistent' })) === undefined
+    return afterLostWrites(saved, volumeWith({ a1: AWAY, a2: writer }, { disk: 'Consistent' }), () => mayWrite) === undefined
   }
+  expect(isKept(WRITER, -Infinity, false)).toBe(true)
   // The last is the moment after the loss of a migration's other Primary.
   expect([isKept(WRITER, -Infinity), isKept({ ...WRITER, peerRole: 'Secondary' }, -Infinity), isKept(WRITER, 5)]).toEqual([
     false,

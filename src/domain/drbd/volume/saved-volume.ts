@@ -84,13 +84,20 @@ const hasLostDisk = (resource: Resource): boolean =>
   isDetached(resource) && resource.connections.some(({ connectionState }) => connectionState !== 'StandAlone')
 
 /** After a boot, a disk stays Consistent while another replica is away. A writer that reaches both sends its writes only to the other one. */
-const isPassedOver = ({ memory = new Map() }: SavedVolume, resource: Resource): boolean =>
-  isConsistent(resource) && resource.connections.some(({ peerRole }) => peerRole === 'Primary') && !hasJustLostPeer(memory)
+const isPassedOver = ({ memory = new Map() }: SavedVolume, resource: Resource, mayWrite: (peer: string) => boolean): boolean =>
+  isConsistent(resource) &&
+  resource.connections.some(({ peer, peerRole }) => peerRole === 'Primary' && mayWrite(peer)) &&
+  !hasJustLostPeer(memory)
 
-/** Forgets a replica that gets no writes. If its disk has failed, its replacement may be synced from a stale peer. */
-export function afterLostWrites(saved: SavedVolume, resource: Resource): Change {
+/**
+ * Forgets a replica that gets no writes. If its disk has failed, its replacement may be synced from a stale peer.
+ * @param mayWrite that peer is not fenced, and not known to be frozen
+ */
+export function afterLostWrites(saved: SavedVolume, resource: Resource, mayWrite: (peer: string) => boolean): Change {
   const isKnown = saved.verdict !== undefined || saved.approval !== undefined || hasTrustedPeer(saved)
-  return isKnown && (hasLostDisk(resource) || isPassedOver(saved, resource)) ? { ...distrusted(saved), verdict: undefined } : undefined
+  return isKnown && (hasLostDisk(resource) || isPassedOver(saved, resource, mayWrite))
+    ? { ...distrusted(saved), verdict: undefined }
+    : undefined
 }
 
 export const hasTrustedPeer = ({ memory }: SavedVolume): boolean => [...(memory?.values() ?? [])].some(isTrusted)
@@ -152,7 +159,7 @@ export function afterApproval(saved: SavedVolume, { connections }: Resource, app
   return {
     // An approval ends with its fences, so one without any must not be stored.
     ...(approval.fences.size > 0 && { approval }),
-    ...(isInDispute(saved) && { suspicion: undefined, accused: accusedInFull(saved.accused, replicas, nowMs, true) }),
+    ...(isInDispute(saved) && { suspicion: undefined, differing: undefined, accused: accusedInFull(saved.accused, replicas, nowMs, true) }),
   }
 }
 

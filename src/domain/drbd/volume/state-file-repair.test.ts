@@ -38,7 +38,7 @@ test('0.3.0 distrusts a suspect replica, and overwrites it only from one that is
 test('0.3.0 does not offer a suspect replica as a source', () => {
   const accusing = { ...known, accused: accusedInFull(undefined, ['a1'], 0) }
   expect(endsOf(accusing)).toMatchObject({ a1: { gap: 'peer' } })
-  expect(endsOf({ ...accusing, suspicion: { kind: 'full', isIncomplete: false }, rollbackSource: 'b1' })?.['a1']).not.toHaveProperty('gap')
+  expect(endsOf({ ...accusing, suspicion: { kind: 'full' }, rollbackSource: 'b1' })?.['a1']).not.toHaveProperty('gap')
 })
 
 test('a new process does not rely on marks, and a new boot not on a copy', () => {

@@ -28,7 +28,7 @@ export function repairAsJson({
 }: SavedVolume): object | undefined {
   if (!suspicion && !accused && !awaitingResync && !differing && !mirrors && !unread?.size) return undefined
   return {
-    ...(suspicion && { suspicion: suspicion.kind, isIncomplete: suspicion.kind !== 'full' || suspicion.isIncomplete, rollbackSource }),
+    ...(suspicion && { suspicion: suspicion.kind, rollbackSource }),
     accused: listOf(accused?.keys()),
     chosenOver: listOf([...(accused ?? [])].flatMap(([peer, { isChosen }]) => (isChosen ? [peer] : []))),
     awaitingResync: listOf(awaitingResync),
@@ -79,17 +79,13 @@ export function repairOf(saved: SavedVolume, file: Fields, name: string, isSameB
         accused: peersWith(({ gap, hasDiverged }) => gap === 'peer' || hasDiverged === true),
         awaitingResync: peersWith(({ gap }) => gap === 'expected'),
       }
-  const { suspicion, isIncomplete, rollbackSource, hasLostAll } = stored
+  const { suspicion, rollbackSource, hasLostAll } = stored
   const chosenOver = accusedInFull(undefined, setOf(stored['chosenOver']) ?? [], -Infinity, true)
   const mirrors = isSameBoot ? setOf(stored['mirrors']) : undefined
   const fields: Partial<SavedVolume> = {
     memory,
     suspicion:
-      suspicion === 'copying' && isSameBoot
-        ? { kind: 'copying', signal: 0 }
-        : suspicion === undefined
-          ? undefined
-          : { kind: 'full', isIncomplete: isIncomplete !== false },
+      suspicion === 'copying' && isSameBoot ? { kind: 'copying', signal: 0 } : suspicion === undefined ? undefined : { kind: 'full' },
     rollbackSource: typeof rollbackSource === 'string' ? rollbackSource : undefined,
     accused: accusedInFull(
       chosenOver,

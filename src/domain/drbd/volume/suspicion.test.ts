@@ -9,7 +9,7 @@ const healthy = volumeWith({ a1: {}, a2: WRITER })
 const risen = (ends: Readonly<Record<string, End>> = { a1: {} }) =>
   volumeWith({ ...ends, a2: { ...WRITER, signals: { raisedOwnDisk: 2 } } }, { signals: { disturbed: 1, last: 2 } })
 const marks: Suspicion = { kind: 'marks', signal: 2, sinceMs: 0 }
-const full: Suspicion = { kind: 'full', isIncomplete: false }
+const full: Suspicion = { kind: 'full' }
 const copying: Suspicion = { kind: 'copying', signal: 2 }
 const clean: Said = { a1: {}, a2: {} }
 
@@ -143,13 +143,9 @@ describe('a suspicion that needs a full copy', () => {
     expect(unseen).toEqual(['copying', 'full'])
   })
 
-  test('ends with a new disk, but not when the old one comes up again', () => {
-    const back = (before: Suspicion, disk: 'UpToDate' | 'Inconsistent') =>
-      next(before, volumeWith({ a1: {} }, { disk }), { previous: undefined, hasVanished: true })
-    expect([back(full, 'Inconsistent'), back(full, 'UpToDate'), back({ ...full, isIncomplete: true }, 'Inconsistent')]).toEqual([
-      undefined,
-      'full',
-      'full',
-    ])
+  test('outlasts a resync of the old disk, and follows the full one of a new disk', () => {
+    const back = (signals: NonNullable<Resource['signals']>) =>
+      next(full, volumeWith({ a1: { replicationState: 'SyncTarget' } }, { disk: 'Inconsistent', signals }), { previous: undefined })
+    expect([back({}), back({ fullCopyBegan: 1, last: 1 })]).toEqual(['full', 'copying'])
   })
 })

@@ -18,8 +18,7 @@
  *   marks          a disturbance                                                         full
  *   marks          the writer was frozen for as long as it did not reach this replica    none
  *   marks          no end has shown a mark for `SUSPICION_SETTLE_MS`                     none
- *   marks, full    a full copy begins, whoever ordered it                                copying
- *   full           LINSTOR has created the replica again, on an empty disk               none
+ *   marks, full    a full copy begins, for an agent, an operator or a new disk           copying
  *   copying        a disturbance                                                         full
  *   copying        the disk is UpToDate                                                  marks
  *   any            `use-replica`, or the node gives up its disk                          none
@@ -45,9 +44,10 @@ import { SUSPICION_SETTLE_MS } from '../times.ts'
 export type Suspicion =
   /** `signal`: a later disturbance counts. `sinceMs`: since when nothing has spoken against its end. */
   | { readonly kind: 'marks'; readonly signal: number; readonly sinceMs: number }
-  /** `isIncomplete`: DRBD showed the disk as Inconsistent, so that is no sign of a new one. */
-  | { readonly kind: 'full'; readonly isIncomplete: boolean }
+  | { readonly kind: 'full' }
   | { readonly kind: 'copying'; readonly signal: number }
+
+const FULL: Suspicion = { kind: 'full' }
 
 /** A peer's report on one volume. It is undefined if the peer is silent, and empty if it does not have the volume. */
 export interface PeerReport {
@@ -59,7 +59,6 @@ export interface RepairReading {
   readonly resource: Resource
   /** The reading of the previous review. Undefined in the first review of a process, and after the volume has vanished. */
   readonly previous: Resource | undefined
-  readonly hasVanished: boolean
   readonly self: string
   readonly reportOf: (peer: string) => PeerReport | undefined
   readonly isFenced: (peer: string) => boolean
@@ -91,32 +90,30 @@ export function nextSuspicion(
   reading: RepairReading,
   isSuspect: (peer: string) => boolean,
 ): Suspicion | undefined {
-  const { resource, previous, hasVanished, nowMs } = reading
+  const { resource, previous, nowMs } = reading
   if (isDiskless(resource)) return undefined
-  const isIncomplete = hasDisk(resource, 'Inconsistent')
-  const full = { kind: 'full', isIncomplete } as const
   const isCopiedFrom = (one: Connection): boolean =>
     isNew(one.signals?.resyncedFrom, reading) ||
     (before?.kind === 'copying' && one.volumes.some(({ replicationState }) => replicationState === 'SyncTarget') && markedKib(one) > 0)
-  if (resource.connections.some((one) => isCopiedFrom(one) && isSuspect(one.peer))) return full
+  if (resource.connections.some((one) => isCopiedFrom(one) && isSuspect(one.peer))) return FULL
   const copied = resource.signals?.fullCopyBegan
   const known = before ?? arising(reading, isSuspect)
   const state = known && isNew(copied, reading) ? ({ kind: 'copying', signal: copied } as const) : known
   if (state === undefined) return undefined
   switch (state.kind) {
     case 'full':
-      if (hasVanished && isIncomplete && !state.isIncomplete) return undefined
-      return hasDisk(resource, 'Diskless') || state.isIncomplete === isIncomplete ? state : full
+      return state
     case 'copying':
-      if (previous === undefined && state === before) return isIncomplete ? { kind: 'copying', signal: lastSignal(reading) } : full
-      if (isDisturbedAfter(state.signal, reading)) return full
+      if (previous === undefined && state === before)
+        return hasDisk(resource, 'Inconsistent') ? { kind: 'copying', signal: lastSignal(reading) } : FULL
+      if (isDisturbedAfter(state.signal, reading)) return FULL
       // The reading in which the signal first shows may be older than the signal.
       return hasDisk(resource, 'UpToDate') && state === before && resource !== previous
         ? { kind: 'marks', signal: state.signal, sinceMs: nowMs }
         : state
     case 'marks':
     default:
-      if (isDisturbedAfter(state.signal, reading) || accusedOf(reading) === 'full') return full
+      if (isDisturbedAfter(state.signal, reading) || accusedOf(reading) === 'full') return FULL
       if (hasWriterWaited(state.sinceMs, reading)) return undefined
       if (!isWithoutMarks(reading, -Infinity)) return { ...state, sinceMs: nowMs }
       return isWithoutMarks(reading, state.sinceMs + SUSPICION_SETTLE_MS) ? undefined : state
@@ -128,7 +125,7 @@ function arising(reading: RepairReading, isSuspectPeer: (peer: string) => boolea
   const rises = resource.connections.map((one) => (isWriterCandidate(one) ? one.signals?.raisedOwnDisk : undefined))
   const rise = rises.find((signal) => isNew(signal, reading) && !isOnlyReplica(reading))
   const unshared = unsharedWrites(reading, isSuspectPeer)
-  if (unshared === 'full') return { kind: 'full', isIncomplete: false }
+  if (unshared === 'full') return FULL
   const isSuspect = rise !== undefined || unshared !== undefined || accusedOf(reading) !== undefined || isSkipped(resource)
   return isSuspect ? { kind: 'marks', signal: rise ?? lastSignal(reading), sinceMs: nowMs } : undefined
 }
