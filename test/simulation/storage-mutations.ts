@@ -99,7 +99,7 @@ export const storageMutations: readonly ScenarioMutation[] = [
   {
     name: 'a diskless writer reads a suspect replica',
     edits: [
-      edit('domain/drbd/plan/repair.ts#planReads', 'suspects.size + unread.size === 0', 'true'),
+      edit('domain/drbd/plan/repair.ts#planReads', 'suspects.size + unread.size + late.size === 0', 'true'),
       edit('domain/drbd/plan/views.ts#mayAdmitSuspect', "state === 'copying'", 'true'),
     ],
     scenario: 'replica-returns-in-the-same-generation',

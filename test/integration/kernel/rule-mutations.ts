@@ -222,8 +222,8 @@ export const ruleMutations = [
   ...caughtBy('src/domain/drbd/runtime/host.test', 'domain/drbd/adapter/firewall.ts#Firewall', { 'this.restored.length > 0': 'false' }),
   ...caughtBy('src/domain/drbd/runtime/host.test', 'domain/drbd/runtime/host.ts#DrbdHost', { ', ...this.#notUp': '' }),
   ...caughtBy('src/domain/drbd/volume/memory.test', 'domain/drbd/volume/memory.ts#noticedByPeer', { 'hasMissedOne || ': '' }),
-  ...caughtBy('src/domain/drbd/volume/saved-volume.test', 'domain/drbd/volume/saved-volume.ts#afterLostDisk', {
-    'isKnown && hasLostDisk(resource)': 'false',
+  ...caughtBy('src/domain/drbd/volume/saved-volume.test', 'domain/drbd/volume/saved-volume.ts#afterLostWrites', {
+    'hasLostDisk(resource)': 'false',
   }),
   ...caughtBy('src/domain/drbd/volume/saved-volume.test', 'domain/drbd/volume/saved-volume.ts#mayTrustReplica', {
     '&& !isKilling(state)': '',
