@@ -16,7 +16,8 @@ import type { Recorder } from './journal/recorder.ts'
 import { advertised, Network } from './peers/network.ts'
 import type { ConfigurationSource } from './state/configuration-source.ts'
 import { learnOwnRoom } from './state/membership-source.ts'
-import { type OpenState, Saves } from './state/store.ts'
+import type { OpenState } from './state/store.ts'
+import { Saves } from './state/saves.ts'
 
 /** What exists before this node's room is known. */
 interface GivenResources extends Pick<Env, 'configuration' | 'client' | 'log' | 'metrics'> {

@@ -1,8 +1,8 @@
-/** The order in which an agent opens its watchdog, closes it, and exits. */
+/** The order of an agent's exit, up to its last statement. */
 import { hasConsented } from '../../consensus/protocol/consent.ts'
 import type { NodeId } from '../../consensus/protocol/ids.ts'
 import type { Message } from '../../consensus/protocol/messages.ts'
-import { isReliable, mayCloseWatchdog, mayPetUntilMs } from '../../consensus/protocol/running.ts'
+import { isReliable } from '../../consensus/protocol/running.ts'
 import { awaitedReturns, isFenceExpected, RETURN_TIMEOUT_MS, SHUTDOWN_TIMEOUT_MS } from '../../consensus/protocol/shutdown.ts'
 import { isOut } from '../../consensus/protocol/state.ts'
 import { statementOf } from '../../consensus/protocol/step.ts'
@@ -10,8 +10,6 @@ import type { Datastore } from '../../domain/datastore/runtime/datastore.ts'
 import type { Storage } from '../../domain/drbd/runtime/storage.ts'
 import type { Env } from '../../domain/env.ts'
 import type { HostShutdown } from './guard/host-shutdown.ts'
-
-// The order of an agent's exit, up to its last statement.
 
 export interface ExitContext extends Pick<Env, 'state' | 'feed' | 'nowMs' | 'sleep' | 'log'> {
   readonly send: (to: NodeId, message: Message) => void
@@ -80,35 +78,4 @@ async function leaveWithHost(context: ExitContext, shutdown: Shutdown): Promise<
   for (const reason of left) log.warn(`a volume is not left in order: ${reason}`)
   if (isOut(state())) log.info('fenced, with nothing left that runs: the host may go')
   else log.warn(`not fenced within ${Math.round(nowMs() - startedAtMs)} ms: the others do it later, by what this node has said`)
-}
-
-// When the watchdog is opened, stated and closed.
-
-export interface WatchdogContext extends Pick<Env, 'state' | 'nowMs'> {
-  /** When containment and the datastore were last verified. */
-  readonly verifiedAtMs: () => number
-}
-
-const CLOSE_POLL_MS = 50
-
-export const mayPetNow = ({ state, nowMs, verifiedAtMs }: WatchdogContext): boolean =>
-  mayPetUntilMs(state(), nowMs(), verifiedAtMs()) > nowMs()
-
-/** A verified containment is enough to open the watchdog. So a node in quarantine has stated one, and a paused node survives an agent restart. */
-export const mayOpenWatchdog = (context: WatchdogContext): boolean => !context.state().process.isLeaving && mayPetNow(context)
-
-/**
- * Asked after the open. The agent may have stalled just before it, for longer than its right to pet. Peers would then count this watchdog
- * from an ack that it never covered, so it is stated only when the node may pet again.
- */
-export const mayStateWatchdog = (context: WatchdogContext): boolean => mayPetNow(context)
-
-/** Waits until a majority has acked the withdrawal of the watchdog. @returns whether it may be closed. */
-export async function awaitWithdrawal(
-  { state, nowMs, sleep }: Pick<Env, 'state' | 'nowMs' | 'sleep'>,
-  timeoutMs: number,
-): Promise<boolean> {
-  const untilMs = nowMs() + timeoutMs
-  while (nowMs() < untilMs && !mayCloseWatchdog(state())) await sleep(CLOSE_POLL_MS)
-  return mayCloseWatchdog(state())
 }

@@ -8,10 +8,11 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
 import { removeCgroups, writableCgroup2 } from '../../../test/support/cgroup2.ts'
-import { writeServing } from '../../domain/containment/workloads.ts'
+import { writeServing } from '../../domain/containment/serving-file.ts'
 import { encodeStateFile } from '../../lib/disk/state-file.ts'
 import { type AgentAnswer, type GuardEnd, memberAddresses, releaseHeld, runBootGuard } from './boot-guard.ts'
-import { type BootGuardSettings, heldBootFile, isOfThisBoot } from './host-files.ts'
+import type { BootGuardSettings } from './host-files.ts'
+import { heldBootFile, isOfThisBoot } from './host-safeguards.ts'
 
 let settings: BootGuardSettings
 let folder = ''

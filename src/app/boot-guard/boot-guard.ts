@@ -12,9 +12,11 @@ import * as z from 'zod/mini'
 import { controlOf } from '../../domain/containment/pod-host.ts'
 import type { ProcessControl } from '../../domain/containment/process-control.ts'
 import { foldersOfPods, FolderWatch } from '../../domain/containment/watch-folders.ts'
-import { readServing, type Workload, WorkloadFinder } from '../../domain/containment/workloads.ts'
+import { type Workload, WorkloadFinder } from '../../domain/containment/workloads.ts'
+import { readServing } from '../../domain/containment/serving-file.ts'
 import { decodeStateFile } from '../../lib/disk/state-file.ts'
-import { type BootGuardSettings, endHold, guardedBootFile, heldBootFile, isOfThisBoot, noteThisBoot } from './host-files.ts'
+import type { BootGuardSettings } from './host-files.ts'
+import { endHold, guardedBootFile, heldBootFile, isOfThisBoot, noteThisBoot } from './host-safeguards.ts'
 
 export interface AgentAnswer {
   readonly isDryRun: boolean

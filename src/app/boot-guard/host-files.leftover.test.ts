@@ -2,7 +2,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { remainsOf } from '../../domain/config/last-valid.ts'
+import { remainsOf } from '../../domain/config/usable-parts.ts'
 import { bootGuardMismatch, programVersion, versionFileIn } from './host-files.ts'
 
 test('a boot guard of an older version, a newer version or another installation is reported', () => {

@@ -3,7 +3,8 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, readlinkSync, rmSync,
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
-import { type BootGuardSettings, readHostFacts, readSettings, SAFE_EXIT_FLAGS } from './host-files.ts'
+import { type BootGuardSettings, readSettings, SAFE_EXIT_FLAGS } from './host-files.ts'
+import { readHostFacts } from './host-safeguards.ts'
 import { installBootGuard, UNITS } from './install.ts'
 
 let folder = ''

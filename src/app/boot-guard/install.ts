@@ -4,7 +4,8 @@ import { copyFile, readdir } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { replaceContent, replaceFile } from '../../lib/disk/files.ts'
 import { HOST_AGENT_UNIT, hostAgentUnit } from './host-agent.ts'
-import { type BootGuardSettings, isProgramOnHost, programVersion, SAFE_EXIT_FLAGS, sleepMaskedFile, versionFileIn } from './host-files.ts'
+import { type BootGuardSettings, isProgramOnHost, programVersion, SAFE_EXIT_FLAGS, versionFileIn } from './host-files.ts'
+import { sleepMaskedFile } from './host-safeguards.ts'
 
 // Notifies the agent of a shutdown while the kubelet, the runtime and the network still work. It is a shell script, so it does not depend
 // on the installed program. Pure.

@@ -6,8 +6,9 @@ import { loadConfiguration } from '../../domain/config/load.ts'
 import { createKubeClient, type KubeClient } from '../../lib/kubernetes/client.ts'
 import { kubeconfigCredentials, serviceAccountCredentials } from '../../lib/kubernetes/credentials.ts'
 import { listNodes } from '../../lib/kubernetes/node.ts'
-import { defaultPreferredRoom } from '../../report/preflight/checks.ts'
-import { createKey, initialise } from '../agent/genesis/init.ts'
+import { defaultPreferredRoom } from '../../report/preflight/room-settings.ts'
+import { initialise } from '../agent/genesis/init.ts'
+import { createKey } from '../agent/genesis/create-key.ts'
 import { printLine } from './terminal.ts'
 
 export interface InitArguments {

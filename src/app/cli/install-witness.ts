@@ -20,7 +20,7 @@ import { InvalidArgumentError } from 'commander'
 import { stringify } from 'yaml'
 import { isHost } from '../../domain/config/fields.ts'
 import { loadWitnessConfiguration } from '../../domain/config/load.ts'
-import type { WitnessConfiguration } from '../../domain/config/subsystem-schemas.ts'
+import type { WitnessConfiguration } from '../../domain/config/witness-schema.ts'
 import { packageFile } from '../../domain/config/version.ts'
 import { createAuthority } from '../../lib/tls.ts'
 

@@ -1,5 +1,5 @@
 import { loadConfiguration } from '../../domain/config/load.ts'
-import type { WatchdogTested } from '../../domain/containment/watchdog.ts'
+import type { WatchdogTested } from '../../domain/containment/watchdog-trial.ts'
 import { readAgent, requestAndWait } from '../agent/requests/client.ts'
 import { printLine } from './terminal.ts'
 import { askInTurn } from './requests.ts'

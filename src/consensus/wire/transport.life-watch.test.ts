@@ -3,7 +3,7 @@ import { expect, test } from 'vitest'
 import { incarnation, nodeId } from '../protocol/ids.ts'
 import type { Nonce } from './packet.ts'
 import { judge, NEW_SESSION, type Session } from './session.ts'
-import { CopyDetector, MAX_TRANSIT_MS } from './transport.ts'
+import { CopyDetector, MAX_TRANSIT_MS } from './copy-detector.ts'
 
 const OWN = 'ffffffffffffffff' as Nonce
 const SECOND_MS = 1_000

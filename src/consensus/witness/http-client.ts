@@ -1,7 +1,8 @@
 /** The HTTPS client for the bundled witness. It reuses one connection, limits each call's time and size, and returns errors as `failed`. */
 import { readSmallFile } from '../../lib/disk/files.ts'
 import { Connections } from '../../lib/http/connections.ts'
-import { type HttpAnswer, type HttpRequest, request as send, TokenFile } from '../../lib/http/request.ts'
+import { type HttpAnswer, type HttpRequest, request as send } from '../../lib/http/request.ts'
+import { TokenFile } from '../../lib/http/token-file.ts'
 import type { WitnessAnswer, WitnessRequest } from '../protocol/messages.ts'
 import type { Reader } from './register.ts'
 import {

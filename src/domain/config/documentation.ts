@@ -4,7 +4,7 @@ import { variableOf } from './environment.ts'
 import { isDeprecated, meaningOf } from './fields.ts'
 import { configurationSchema } from './schema.ts'
 import { childrenOf, elementOf, leavesOf, unwrap } from './shape.ts'
-import { witnessSchema } from './subsystem-schemas.ts'
+import { witnessSchema } from './witness-schema.ts'
 
 const cell = (text: string): string => text.replaceAll('|', '\\|')
 

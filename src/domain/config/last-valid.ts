@@ -1,14 +1,14 @@
 /** Keeps a copy of the last configuration that an agent ran with, so that a typo in a rollout pauses no workloads. Adapter. */
 import { readFileSync } from 'node:fs'
-import { parseDocument, stringify } from 'yaml'
 import * as z from 'zod/mini'
 import { replaceContent } from '../../lib/disk/files.ts'
 import { decodeStateFile } from '../../lib/disk/state-file.ts'
 import { type Environment, variableOf } from './environment.ts'
 import { ConfigurationError } from './errors.ts'
-import { checkConfiguration, type Checked, parseConfiguration, readConfigurationText } from './load.ts'
-import { type Configuration, configurationSchema } from './schema.ts'
+import { checkConfiguration, type Checked, readConfigurationText } from './load.ts'
+import { configurationSchema } from './schema.ts'
 import { leavesOf, valueAt } from './shape.ts'
+import { UNKNOWN_NODE, remainsOf } from './usable-parts.ts'
 
 export interface InForce extends Checked {
   /** Why the configuration file is not used. Absent if it is. */
@@ -96,47 +96,5 @@ export function agentDirectory(file: string, environment: Environment): string {
       `${file} does not exist, and this command needs an agent on the same machine. From a workstation, use "kubectl roomfence". On a node, use /var/lib/roomfence/roomfence.`,
       { cause },
     )
-  }
-}
-
-// Extracts the usable parts of an invalid configuration: enough to find the node's state and to keep its workloads paused. Pure.
-
-const NEEDED = ['node', 'cluster', 'containment', 'observe', 'log', 'isDryRun', 'stateDirectory'] as const
-
-export const UNKNOWN_NODE = 'unknown'
-
-/** An inert agent sends nothing, so it never uses this address or key. */
-const MINIMAL = {
-  node: UNKNOWN_NODE,
-  paths: [{ name: 'node', listenHost: '127.0.0.1', listenPort: 1 }],
-  keys: { file: '/nonexistent' },
-}
-
-/** Keeps each part that is valid on its own, and uses the defaults for the others. */
-export function remainsOf(text: string, environment: Environment): Configuration {
-  const tree = treeOf(text)
-  let remains = parseConfiguration(stringify(MINIMAL))
-  for (const field of NEEDED) {
-    const variables = Object.entries(environment).filter(([name]) => !name.startsWith('ROOMFENCE_') || name.startsWith(variableOf([field])))
-    const value = valueAt(tree, [field])
-    try {
-      const part = parseConfiguration(
-        stringify({ ...MINIMAL, ...(value !== undefined && { [field]: value }) }),
-        Object.fromEntries(variables),
-      )
-      remains = { ...remains, [field]: part[field] }
-    } catch {
-      // This part is invalid. The caller reports the error of the whole file.
-    }
-  }
-  return remains
-}
-
-/** The parser recovers from most syntax errors, so the rest of the file is still usable. */
-function treeOf(text: string): unknown {
-  try {
-    return parseDocument(text, { merge: true, uniqueKeys: false, logLevel: 'silent' }).toJS()
-  } catch {
-    return {}
   }
 }

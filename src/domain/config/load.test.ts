@@ -10,7 +10,7 @@ import { loadConfiguration, parseConfiguration, parseWitnessConfiguration } from
 import { watchdogProblem } from './rules.ts'
 import { configurationSchema } from './schema.ts'
 import { childrenOf, elementOf } from './shape.ts'
-import { witnessSchema } from './subsystem-schemas.ts'
+import { witnessSchema } from './witness-schema.ts'
 
 const LEAST = `
 node: a1

@@ -9,7 +9,7 @@ import { brokenRules, timingProblems, warningsAbout } from './rules.ts'
 import { type Configuration, type ConfigurationFile, configurationSchema } from './schema.ts'
 import { childrenOf, fieldAt, pathText, unwrap, valueAt } from './shape.ts'
 import { nearest } from './suggestions.ts'
-import { type WitnessConfiguration, witnessSchema } from './subsystem-schemas.ts'
+import { type WitnessConfiguration, witnessSchema } from './witness-schema.ts'
 import { parseYamlFor } from './yaml-file.ts'
 
 /** Kubernetes has the same limit for a ConfigMap. */

@@ -1,6 +1,6 @@
 /** The configuration of the watchdog, the datastore and the storage plug-ins. Pure. */
 import * as z from 'zod/mini'
-import { field, file, fileOr, type Frozen, group, hostOr, milliseconds, oneOf, optionalFile, portOr } from './fields.ts'
+import { field, fileOr, group, milliseconds, optionalFile } from './fields.ts'
 
 // The configuration of the watchdog. Pure.
 
@@ -142,28 +142,3 @@ export const storageHooks = group(
   },
   'Storage other than DRBD (docs/integrations/storage-hooks.md).',
 )
-
-// The witness's configuration. docs/reference/configuration.md is generated from it. Pure.
-
-export const witnessSchema = z.strictObject({
-  listen: group(
-    {
-      host: hostOr('::', 'Address to listen on.'),
-      port: portOr(9811, 'TCP port to listen on.'),
-    },
-    'Where agents reach the witness.',
-  ),
-  tlsCertFile: file('Certificate (chain) of the witness, PEM. Read again when it changes.'),
-  tlsKeyFile: file('Private key of the certificate, PEM.'),
-  tokenFile: file('The bearer token that agents must show: at least 16 characters. Read again when it changes.'),
-  stateDirectory: fileOr(
-    '/var/lib/roomfence-witness',
-    'The register. It must be on a local disk. Never share it or restore it from a backup.',
-  ),
-  log: group(
-    { level: oneOf(['trace', 'debug', 'info', 'warn', 'error', 'fatal'], 'info', 'The lowest level that is logged.') },
-    'Logs, JSON lines on stdout.',
-  ),
-})
-
-export type WitnessConfiguration = Frozen<z.output<typeof witnessSchema>>

@@ -1,7 +1,8 @@
 /** Pets the watchdog from its own thread, so that a busy main thread misses no pet. */
 import { readFileSync, writeSync } from 'node:fs'
 import { parentPort, workerData } from 'node:worker_threads'
-import { keepPetting, type PetReport, type PetTask } from './petter.ts'
+import type { PetReport, PetTask } from './petter.ts'
+import { keepPetting } from './pet-loop.ts'
 
 const report = (message: PetReport): void => parentPort?.postMessage(message, [])
 

@@ -1,7 +1,8 @@
+/** Checks that the agent sees all pods of its node. Adapter. */
 import { join } from 'node:path'
 import { exists } from '../../lib/disk/files.ts'
-import { directoriesIn, isPopulated, podCgroups, populatedOutside, read, whyUnusable } from './cgroup.ts'
 import { leadsOwnGroup } from './process-group.ts'
+import { directoriesIn, isPopulated, podCgroups, populatedOutside, whyUnusable } from './cgroup.ts'
 
 export interface ContainmentConfiguration {
   readonly form: 'cgroup' | 'processGroup'
@@ -48,27 +49,4 @@ export async function whyBlind(configuration: ContainmentConfiguration): Promise
 async function hasProcessGroups(pods: string): Promise<boolean> {
   for (const uid of await directoriesIn(pods)) if (await exists(join(pods, uid, 'pgid'))) return true
   return false
-}
-
-// Finds the agent's own pod when the manifest does not pass its uid, as in the DaemonSet of the first release.
-
-/** The kernel lists process ids as the reader's PID namespace sees them, so the id of another container's process never matches. */
-async function containsThisProcess(cgroup: string): Promise<boolean> {
-  // A threaded cgroup has no readable process list.
-  const processes = await read(cgroup, 'cgroup.procs').catch(() => undefined)
-  if (processes?.split('\n').includes(String(process.pid)) === true) return true
-  for (const child of await directoriesIn(cgroup)) if (await containsThisProcess(join(cgroup, child))) return true
-  return false
-}
-
-/** @returns the uid, or an empty string if this process runs in no visible pod */
-export async function ownPodUid({ podUid, form, cgroupRoot, kubeletDirectory }: ContainmentConfiguration): Promise<string> {
-  if (podUid !== '') return podUid
-  if (form === 'processGroup') {
-    const pods = join(kubeletDirectory, 'pods')
-    for (const uid of await directoriesIn(pods)) if (await leadsOwnGroup(join(pods, uid))) return uid
-    return ''
-  }
-  for (const [uid, cgroups] of await podCgroups(cgroupRoot)) for (const cgroup of cgroups) if (await containsThisProcess(cgroup)) return uid
-  return ''
 }

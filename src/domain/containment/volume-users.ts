@@ -2,7 +2,8 @@
 import { lstat, readFile } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { resourceOfHandle } from '../../lib/kubernetes/volumes.ts'
-import { deviceNumber, parseMounts } from './open-volumes.ts'
+import { deviceNumber } from './open-volumes.ts'
+import { parseMounts } from './mounts.ts'
 import { blockVolumeData, ifPresent, namesIn, volumeData, type Workload } from './workloads.ts'
 
 export interface DrbdVolume {

@@ -2,10 +2,9 @@
  * Finds the pods to contain in the kubelet's directory, without the API server. They are the pods for which src/domain/failover/plan/classify.ts
  * requires a proof: those with shared storage, virtual machines and StatefulSet pods. Adapter.
  */
-import { open, readdir, readFile } from 'node:fs/promises'
+import { open, readdir } from 'node:fs/promises'
 import { basename, join } from 'node:path'
-import { replaceContent } from '../../lib/disk/files.ts'
-import { listAt, mapAt, parseJson } from '../../lib/kubernetes/reading.ts'
+import { mapAt, parseJson } from '../../lib/kubernetes/reading.ts'
 
 /** A pod to contain. Labels and namespace are not known here. */
 export interface Workload {
@@ -157,17 +156,4 @@ export async function ifPresent<T>(reading: Promise<T>, gone: T): Promise<T> {
     if (code === 'ENOENT' || code === 'ENOTDIR') return gone
     throw error
   }
-}
-
-// Saves which pods serve storage, for the boot guard and for API server outages.
-
-const fileIn = (stateDirectory: string): string => join(stateDirectory, 'serving-pods.json')
-
-export async function writeServing(stateDirectory: string, podUids: readonly string[]): Promise<void> {
-  await replaceContent(fileIn(stateDirectory), JSON.stringify(podUids))
-}
-
-/** A missing or damaged file reads as empty. */
-export async function readServing(stateDirectory: string): Promise<readonly string[]> {
-  return listAt(parseJson(await readFile(fileIn(stateDirectory), 'utf8').catch(() => undefined))).map(String)
 }

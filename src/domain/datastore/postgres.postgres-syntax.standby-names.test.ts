@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { isRequired } from './postgres-syntax.ts'
+import { isRequired } from './standby-names.ts'
 
 test.each([
   ['roomb', true],

@@ -4,7 +4,8 @@ import { Socket } from 'node:net'
 import type { Client } from 'pg'
 import { readSmallFileAsync } from '../../lib/disk/files.ts'
 import { type Action, type Inspection, type Instance, type InstanceReading, NotRunning, STANDBY_LIMITS } from './instance.ts'
-import { connectionUrls, isRequired } from './postgres-syntax.ts'
+import { connectionUrls } from './postgres-syntax.ts'
+import { isRequired } from './standby-names.ts'
 
 // What the readiness check reads from PostgreSQL and from the report of deploy/datastore/check-datastore.sh.
 

@@ -8,7 +8,8 @@ import { excludedIn } from '../failover/fence/medik8s-marks.ts'
 import { isAnyClosed, type NetworkFence } from '../failover/fence/network-fence.ts'
 import { fencedEpoch, isOurs } from '../failover/fence/taints.ts'
 import { startLeftoverManual } from './manual-vms.ts'
-import { finishUnfence, ownNetworkFences } from './unfence.ts'
+import { finishUnfence } from './unfence.ts'
+import { ownNetworkFences } from './open-storage.ts'
 
 /** The epoch of each node's last network fence. Objects of an earlier installation have no epoch, and terminating ones are ignored. */
 function closedIn({ clusterId }: Membership, fences: readonly NetworkFence[]): ReadonlyMap<string, number> {

@@ -1,6 +1,7 @@
 /** The views of a pod: a large one for pods on a node, and a small one for those that wait for the scheduler. */
 import type { CallOptions, KubeClient } from './client.ts'
-import { at, listAt, mapAt, numberAt, type Share, textAt, texts } from './reading.ts'
+import { at, listAt, mapAt, numberAt, textAt, texts } from './reading.ts'
+import type { Share } from './sharing.ts'
 import { annotationsOf, controllerOf, isTerminating, nameOf, namespaced, paths, quantity, unschedulable, wholeAmount } from './resources.ts'
 import { NETWORK_SOURCES, onlyHostOf } from './volumes.ts'
 

@@ -3,7 +3,8 @@ import { healthy, testTracker } from '../../../test/support/known.ts'
 import { agent, type Agent, first, heartbeat } from '../../../test/support/protocol-states.ts'
 import type { Finding } from '../check.ts'
 import type { ConditionType } from './condition.ts'
-import { ClockSteps, WitnessRoute } from './tracker.ts'
+import { WitnessRoute } from './witness-route.ts'
+import { ClockSteps } from './clock-steps.ts'
 
 const plain: Finding = { level: 'fail', subject: ['b1'], reason: 'room a is gone', next: 'inspect it' }
 const votes: Finding = { ...plain, wait: 'votes' }

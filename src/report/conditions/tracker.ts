@@ -1,7 +1,4 @@
 /** Remembers since when each condition holds, and publishes it as metrics, log lines and Events. Adapter shell. */
-import { isHeard } from '../../consensus/protocol/contact.ts'
-import type { State } from '../../consensus/protocol/state.ts'
-import { isWitnessInReach } from '../../consensus/protocol/witness-view.ts'
 import type { Env } from '../../domain/env.ts'
 import { OPERATOR_NEEDED } from '../../domain/failover/executor/step-events.ts'
 import { nodeSubject } from '../../lib/kubernetes/events.ts'
@@ -86,56 +83,4 @@ function setGauges(metrics: Env['metrics'], { alert, summary }: ConditionType, c
   if (wait !== undefined) metrics.operatorNeeded.set({ wait, next }, 1)
   if (typeof alert === 'object' && severity !== 'info' && isDue)
     metrics.conditionAlert.set({ id, severity: alert.severity, subject, summary, next }, 1)
-}
-
-// Notices that the wall clock was set: it moved against the monotonic one, which slewing does not do. Pure.
-
-/** Two readings of two clocks are never taken in the same moment. */
-const STEP_MS = 500
-
-export class ClockSteps {
-  last: AgentFacts['clockStep']
-  #aheadMs: number | undefined
-
-  /** Takes both clocks, read together. */
-  review(wallMs: number, monotonicMs: number): void {
-    const aheadMs = wallMs - monotonicMs
-    const byMs = aheadMs - (this.#aheadMs ?? aheadMs)
-    if (Math.abs(byMs) >= STEP_MS) this.last = { atMs: monotonicMs, byMs }
-    this.#aheadMs = aheadMs
-  }
-}
-
-// Notices when the witness and another room fall silent together. This only causes a warning. Pure.
-
-/** The witness is polled less often than heartbeats arrive, so wait before comparing them. */
-const SETTLED_MS = 10_000
-
-export class WitnessRoute {
-  lostWith: AgentFacts['witnessLostWith']
-  readonly #silentSinceMs = new Map<string, number>()
-
-  review(state: State, nowMs: number): void {
-    const { membership } = state.durable
-    if (!membership?.witness) return
-    const others = membership.members.filter(({ node, isInMaintenance }) => node !== state.self.node && !isInMaintenance)
-    const byRoom = Map.groupBy(others, ({ room }) => room)
-    const isSilent = (room: string): boolean =>
-      [...byRoom].some(([name, members]) => name === room && members.every(({ node }) => !isHeard(state, node, nowMs)))
-    // A node that hears nobody is itself isolated.
-    if (isSilent(state.self.room) || !byRoom.has(state.self.room)) return this.#silentSinceMs.clear()
-    for (const room of byRoom.keys()) {
-      if (!isSilent(room)) {
-        this.#silentSinceMs.delete(room)
-        continue
-      }
-      const sinceMs = this.#silentSinceMs.get(room) ?? nowMs
-      this.#silentSinceMs.set(room, sinceMs)
-      if (nowMs - sinceMs < SETTLED_MS) continue
-      const isAnswering = isWitnessInReach(state, nowMs)
-      if (isAnswering && this.lostWith?.room === room) this.lostWith = undefined
-      // A witness that fell silent much earlier or later says nothing about the route.
-      if (!isAnswering && Math.abs(state.process.witness.answeredAtMs - sinceMs) < SETTLED_MS) this.lostWith = { room, atMs: sinceMs }
-    }
-  }
 }

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { defaultPreferredRoom, roomLabelAdvice } from './checks.ts'
+import { defaultPreferredRoom, roomLabelAdvice } from './room-settings.ts'
 
 const node = (room: string, role = 'worker') => ({ labels: { room, [`node-role.kubernetes.io/${role}`]: '' } })
 

@@ -1,6 +1,6 @@
 /** The Helm values that follow from a cluster, for `roomfence check --pre --print-values`. Pure. */
 import { stringify } from 'yaml'
-import { defaultPreferredRoom } from './checks.ts'
+import { defaultPreferredRoom } from './room-settings.ts'
 import type { Nodes } from './cluster.ts'
 
 export interface Given {

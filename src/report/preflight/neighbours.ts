@@ -1,5 +1,5 @@
 /** The checks of `roomfence check --pre` for what runs beside roomfence: programs that delete pods or fence nodes, and pods that a failover needs. Pure. */
-import { deletingTemplate } from '../../domain/failover/executor/observation.ts'
+import { deletingTemplate } from '../../domain/failover/executor/medik8s-settings.ts'
 import { FENCED_TAINT_KEY, fullName, OUT_OF_SERVICE_TAINT_KEY } from '../../domain/failover/fence/names.ts'
 import { toleratesFence, toleratesTaint } from '../../domain/failover/fence/taints.ts'
 import { isLauncher } from '../../lib/kubernetes/pod.ts'

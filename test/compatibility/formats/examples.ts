@@ -2,7 +2,7 @@
  * One example of all that agents say, agree on and store, with each field that there is: a field that is new does not compile here before it is entered.
  * What is encoded of it by the shipped code is compared with what each format had (fields.test.ts).
  */
-import { storedStateAsJson } from '../../../src/app/agent/state/store.ts'
+import { storedStateAsJson } from '../../../src/app/agent/state/durable.ts'
 import type { Basis, SavedVolume } from '../../../src/domain/drbd/volume/saved-volume.ts'
 import { type KeptReplicas, replicasAsJson } from '../../../src/domain/drbd/volume/state-file.ts'
 import type { WireKind, WireMessage } from '../../../src/consensus/wire/message-codec.ts'

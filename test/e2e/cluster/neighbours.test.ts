@@ -16,7 +16,7 @@ import {
   newNetworkFence,
 } from '../../../src/domain/failover/fence/network-fence.ts'
 import { LonghornVolumes } from '../../../src/domain/storage/longhorn/longhorn-volumes.ts'
-import { openStorage } from '../../../src/domain/unfence/unfence.ts'
+import { openStorage } from '../../../src/domain/unfence/open-storage.ts'
 import { createKubeClient, type KubeClient } from '../../../src/lib/kubernetes/client.ts'
 import { longhornChecks } from '../../../src/report/preflight/longhorn.ts'
 import { readAddOns } from '../../../src/report/preflight/read-cluster.ts'

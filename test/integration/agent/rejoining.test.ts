@@ -1,6 +1,6 @@
 /** Nodes that come back by themselves: the coordinator's shell against the embedded API server. */
 import { afterEach, expect, test, vi } from 'vitest'
-import { fencingEpochs } from '../../../src/app/agent/fences/failovers.ts'
+import { fencingEpochs } from '../../../src/app/agent/fences/committed-fence.ts'
 import { contactOf } from '../../../src/consensus/protocol/contact.ts'
 import { nodeId } from '../../../src/consensus/protocol/ids.ts'
 import type { Membership } from '../../../src/consensus/protocol/membership.ts'

@@ -5,7 +5,7 @@
 import { coordinator } from '../../../consensus/protocol/contact.ts'
 import type { NodeId } from '../../../consensus/protocol/ids.ts'
 import { fencedNodes, type Member, memberOf, type Membership } from '../../../consensus/protocol/membership.ts'
-import { confirmerOf, nodeProof } from '../../../consensus/protocol/proof.ts'
+import { nodeProof } from '../../../consensus/protocol/proof.ts'
 import type { ReturnPolicy } from '../../../consensus/protocol/rejoin.ts'
 import { hasPermit, isReliable } from '../../../consensus/protocol/running.ts'
 import type { Confirmations } from '../../../consensus/wire/statements.ts'
@@ -15,9 +15,9 @@ import { Rejoining } from '../../../domain/unfence/rejoining.ts'
 import { Unfencing, type UnfencingPorts } from '../../../domain/unfence/unfencing.ts'
 import { ClusterRequests } from '../requests/cluster-requests.ts'
 import { PolicyCheck } from '../requests/policies.ts'
-import { evidenceOfLife } from '../requests/request.ts'
 import { type FailoverPorts, Failovers } from './failovers.ts'
 import { FencedNodes } from './fenced-nodes.ts'
+import { ConfirmationRelay } from './confirmations.ts'
 
 export interface CoordinatorPorts extends FailoverPorts, UnfencingPorts {
   readonly send: (to: NodeId, message: Confirmations) => void
@@ -126,48 +126,5 @@ export class Coordinator {
       .join()
     if (proofs !== this.#proofs) this.failovers.poke()
     this.#proofs = proofs
-  }
-}
-
-// Passes operator confirmations to the protocol and to the other survivors, whose replicas wait for the same proof.
-
-/** Packets and disks can be lost, so confirmations are repeated while the fence lasts. */
-const RESEND_MS = 5_000
-
-type RelayEnv = Pick<Env, 'nowMs' | 'state' | 'feed' | 'log'>
-
-export class ConfirmationRelay {
-  readonly #env: RelayEnv
-  readonly #send: (to: NodeId, message: Confirmations) => void
-  #sent = ''
-  #sentAtMs = -Infinity
-
-  constructor(env: RelayEnv, send: (to: NodeId, message: Confirmations) => void) {
-    this.#env = env
-    this.#send = send
-  }
-
-  review(): void {
-    const { state, nowMs } = this.#env
-    const { membership, confirmedDeaths: deaths } = state().durable
-    if (deaths.length === 0) return
-    const text = JSON.stringify(deaths)
-    if (text === this.#sent && nowMs() - this.#sentAtMs < RESEND_MS) return
-    this.#sent = text
-    this.#sentAtMs = nowMs()
-    for (const { node, standing } of membership?.members ?? [])
-      if (standing !== 'fenced' && node !== state().self.node) this.#send(node, { kind: 'confirmations', deaths })
-  }
-
-  onMessage(from: NodeId, { deaths }: Confirmations): void {
-    const { state, nowMs, feed, log } = this.#env
-    const { membership } = state().durable
-    for (const { node, epoch, by } of deaths) {
-      const member = membership && memberOf(membership, node)
-      if (member?.standing !== 'fenced' || member.lastFence !== epoch || confirmerOf(state(), node) !== undefined) continue
-      if (evidenceOfLife(state(), [node], nowMs()) !== undefined) continue
-      log.warn({ node, by, from }, `${by} confirmed ${node} dead, says ${from}`)
-      feed({ kind: 'confirm-dead', nodes: [node], by })
-    }
   }
 }

@@ -1,5 +1,5 @@
 /** `roomfence init`: creates epoch 0, unless the agents already belong to a cluster (docs/protocol/membership.md, "Genesis"). */
-import { randomBytes, randomUUID } from 'node:crypto'
+import { randomUUID } from 'node:crypto'
 import { isMember } from '../../../consensus/protocol/contact.ts'
 import { clusterId, nodeId, room } from '../../../consensus/protocol/ids.ts'
 import { digestOf, genesis, type GenesisNode, type Membership } from '../../../consensus/protocol/membership.ts'
@@ -308,22 +308,5 @@ async function findRunningCluster(client: KubeClient, first: Membership | undefi
     epoch: Math.max(...members.map(({ cluster }) => cluster?.epoch ?? 0)),
     members: members.map(({ node }) => node),
     waiting,
-  }
-}
-
-// `roomfence create-key`: creates the Secret with the heartbeat key, once. It needs no right to read or change Secrets.
-
-/** @returns what happened */
-export async function createKey(client: KubeClient, namespace: string, name: string): Promise<string> {
-  // If the Secret of a running cluster was lost, a new key would reach the agents at different times and split them.
-  if (await readGenesis(client, namespace)) return 'The cluster is already initialised, so no key is created.'
-  const key = Buffer.from(randomBytes(48).toString('base64')).toString('base64')
-  const metadata = { name, namespace, labels: { 'app.kubernetes.io/name': 'roomfence' } }
-  try {
-    await client.create(`/api/v1/namespaces/${namespace}/secrets`, { apiVersion: 'v1', kind: 'Secret', metadata, data: { key } })
-    return `Created Secret ${namespace}/${name}.`
-  } catch (error) {
-    if (!isKubeError(error, 'already-exists')) throw error
-    return `Secret ${namespace}/${name} already exists and is unchanged.`
   }
 }

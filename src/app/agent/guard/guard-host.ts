@@ -6,7 +6,7 @@ import { type KernelFiles, VolumeFile } from '../../../domain/containment/open-v
 import { type PodHost, realPodHost } from '../../../domain/containment/pod-host.ts'
 import { realMachine } from '../../../domain/containment/reboot.ts'
 import type { Env } from '../../../domain/env.ts'
-import { endHold, heldBootFile, isOfThisBoot } from '../../boot-guard/host-files.ts'
+import { endHold, heldBootFile, isOfThisBoot } from '../../boot-guard/host-safeguards.ts'
 import type { ResetHost } from './reset.ts'
 import { ServingPods } from './serving-pods.ts'
 import { realWatchdogHost, type WatchdogHost } from './watchdog.ts'

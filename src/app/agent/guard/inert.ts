@@ -1,11 +1,11 @@
 /** The agent that runs when the state or the configuration cannot be read. It does not vote, and keeps the workloads paused. */
 import pRetry from 'p-retry'
 import { nodeId } from '../../../consensus/protocol/ids.ts'
-import { UNKNOWN_NODE } from '../../../domain/config/last-valid.ts'
+import { UNKNOWN_NODE } from '../../../domain/config/usable-parts.ts'
 import { Containment } from '../../../domain/containment/containment.ts'
 import { realPodHost } from '../../../domain/containment/pod-host.ts'
 import { isUnmounting } from '../../../domain/containment/verification.ts'
-import { readServing } from '../../../domain/containment/workloads.ts'
+import { readServing } from '../../../domain/containment/serving-file.ts'
 import type { Env } from '../../../domain/env.ts'
 import { ObserveServer } from '../../../lib/observe/server.ts'
 import { nowMs, sleep } from '../../../lib/time/clock.ts'

@@ -6,7 +6,7 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { testEnv } from '../../../../test/support/env.ts'
 import { createFailoverBed, type FailoverBed } from '../../../../test/support/failover-bed.ts'
 import { parseConfiguration } from '../../../domain/config/load.ts'
-import { readServing } from '../../../domain/containment/workloads.ts'
+import { readServing } from '../../../domain/containment/serving-file.ts'
 import { ServingPods } from './serving-pods.ts'
 
 let folder = ''

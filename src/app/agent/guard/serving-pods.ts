@@ -4,7 +4,8 @@
  */
 import { readdir } from 'node:fs/promises'
 import { join } from 'node:path'
-import { isLauncher, readServing, writeServing } from '../../../domain/containment/workloads.ts'
+import { isLauncher } from '../../../domain/containment/workloads.ts'
+import { readServing, writeServing } from '../../../domain/containment/serving-file.ts'
 import type { Env } from '../../../domain/env.ts'
 import { listPodsOn, mayServeStorage } from '../../../lib/kubernetes/pod.ts'
 

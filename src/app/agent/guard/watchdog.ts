@@ -7,10 +7,11 @@ import { isOut } from '../../../consensus/protocol/state.ts'
 import { watchdogProblem } from '../../../domain/config/rules.ts'
 import type { Containment } from '../../../domain/containment/containment.ts'
 import { Petter, type PetterOptions } from '../../../domain/containment/petter.ts'
-import { openWatchdog, type Watchdog, type WatchdogTested, WatchdogTrial } from '../../../domain/containment/watchdog.ts'
+import { openWatchdog, type Watchdog } from '../../../domain/containment/watchdog.ts'
+import { type WatchdogTested, WatchdogTrial } from '../../../domain/containment/watchdog-trial.ts'
 import type { Env } from '../../../domain/env.ts'
 import { messageOf } from '../../../lib/problem.ts'
-import { awaitWithdrawal, mayOpenWatchdog, mayPetNow, mayStateWatchdog, type WatchdogContext } from '../lifecycle.ts'
+import { awaitWithdrawal, mayOpenWatchdog, mayPetNow, mayStateWatchdog, type WatchdogContext } from '../watchdog-rules.ts'
 
 interface WatchdogPorts extends Pick<WatchdogContext, 'verifiedAtMs'> {
   readonly isBlind: () => boolean

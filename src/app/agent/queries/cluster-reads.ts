@@ -2,13 +2,12 @@
 import type { State } from '../../../consensus/protocol/state.ts'
 import type { Env } from '../../../domain/env.ts'
 import { templateSpec } from '../../../domain/failover/capacity/next-start.ts'
-import { type RbacRule, rbacRules, volumeReleaseRule } from '../../../domain/failover/executor/rbac.ts'
 import { readFences } from '../../../domain/failover/fence/fence-object.ts'
 import type { Fence } from '../../../domain/failover/fence/fence.ts'
 import { fullName } from '../../../domain/failover/fence/names.ts'
 import { readInstances, readSite } from '../../../domain/migration/cluster.ts'
 import { type Homecoming, planHomecoming, withReplicas } from '../../../domain/migration/home.ts'
-import { isAllowed, type KubeClient } from '../../../lib/kubernetes/client.ts'
+import { type KubeClient } from '../../../lib/kubernetes/client.ts'
 import { fullNameOf, namespaceOf, paths } from '../../../lib/kubernetes/resources.ts'
 import { messageOf } from '../../../lib/problem.ts'
 import { realClock } from '../../../lib/time/clock.ts'
@@ -50,41 +49,6 @@ export class FenceReader {
     } catch (error) {
       return { fences: this.#known, problem: `no API server gives them: ${messageOf(error)}` }
     }
-  }
-}
-
-// Asks the API server which permissions the agents lack.
-
-/** Undefined if no API server answers. */
-export async function lackingRights(
-  client: KubeClient,
-  signal: AbortSignal,
-  more: readonly RbacRule[] = [],
-): Promise<readonly string[] | undefined> {
-  // Only some installations need the rules for named objects, and those report a refusal where it happens.
-  const required = [...rbacRules, ...more].filter(({ resourceNames }) => resourceNames === undefined)
-  return deniedOf(client, signal, required)
-}
-
-/** Whether a failover can release one volume from a node that stays in service. Undefined if no API server answers. */
-export async function mayReleaseVolumes(client: KubeClient, signal: AbortSignal): Promise<boolean | undefined> {
-  const denied = await deniedOf(client, signal, [volumeReleaseRule])
-  return denied && denied.length === 0
-}
-
-async function deniedOf(client: KubeClient, signal: AbortSignal, rules: readonly RbacRule[]): Promise<readonly string[] | undefined> {
-  const asked = rules.flatMap(({ apiGroups, resources, verbs }) =>
-    apiGroups.flatMap((group) => resources.flatMap((resource) => verbs.map((verb) => ({ group, resource, verb })))),
-  )
-  const ask = async ({ group, resource: path, verb }: (typeof asked)[number]): Promise<boolean> => {
-    const [resource, subresource] = path.split('/')
-    return isAllowed(client, { group, resource, verb, ...(subresource !== undefined && { subresource }) }, { signal })
-  }
-  try {
-    const answers = await Promise.all(asked.map(ask))
-    return asked.filter((_, index) => answers[index] !== true).map(({ verb, resource }) => `${verb} ${resource}`)
-  } catch {
-    return undefined
   }
 }
 

@@ -27,7 +27,7 @@ import { isOfVolumes, problem, type RoomProblem, withSeverity } from '../../../r
 import { clusterProblems, readSurvey, rehearsedFence, type Survey } from '../../../report/room-loss/survey.ts'
 import { inRoom } from '../../../report/room-loss/vms.ts'
 import { controllersInOneRoom } from '../../../report/services.ts'
-import { mayReleaseVolumes } from './cluster-reads.ts'
+import { mayReleaseVolumes } from './own-rights.ts'
 
 export interface Drill {
   readonly room: string

@@ -10,7 +10,7 @@ import type { Log } from '../../../lib/observe/log.ts'
 import { messageOf } from '../../../lib/problem.ts'
 import { requestTypeOf, requestTypes } from './list.ts'
 import type { OpenRequests } from './open-requests.ts'
-import { replyTo } from './replies.ts'
+import { replyTo } from './judge-request.ts'
 import { type NodeParts, type OperatorRequest, replyText, type RequestReply } from './request.ts'
 
 export interface ControlOptions {

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { agent, fencing, first, heartbeat } from '../../../../test/support/protocol-states.ts'
 import type { State } from '../../../consensus/protocol/state.ts'
-import { replyTo } from './replies.ts'
+import { replyTo } from './judge-request.ts'
 
 const replying = (kind: string) => (state: State, fields: Record<string, unknown> & { by: string }, nowMs: number) =>
   replyTo(state, { ...fields, kind }, nowMs, () => undefined)

@@ -6,8 +6,9 @@ import type { State } from '../../../consensus/protocol/state.ts'
 import type { ReplicaReport } from '../../../domain/drbd/site/last-replicas.ts'
 import { type Fence, type WrittenConfirmation } from '../../../domain/failover/fence/fence.ts'
 import { fenceId } from '../../../domain/failover/fence/names.ts'
-import { requestTypeOf, requestTypes } from './list.ts'
-import { evidenceOfLife, type OperatorRequest, reject, type RequestFacts, type RequestReply } from './request.ts'
+import { requestTypes } from './list.ts'
+import { evidenceOfLife, type OperatorRequest, reject, type RequestReply } from './request.ts'
+import { replyTo } from './judge-request.ts'
 
 /** Facts from outside the protocol state. */
 export interface Circumstances {
@@ -106,17 +107,4 @@ export function replyToRequest(
   if (epoch !== undefined && epoch !== membership.epoch)
     return reject(`it is for epoch ${epoch}, and this is ${membership.epoch}: look again, then make a new one`)
   return replyTo(state, asked, now.nowMs, reported)
-}
-
-// Judges a request that takes an epoch, however it arrived. Pure.
-
-export function replyTo(state: State, request: OperatorRequest, nowMs: number, reported: RequestFacts['reported']): RequestReply {
-  const type = requestTypeOf(request)
-  const { membership } = state.durable
-  if ('run' in type) return reject(`${type.kind} works only as a command on the node that it is about`)
-  if (state.process.broken)
-    return reject(`${state.self.node} has an internal error (see its log), and does nothing until it is restarted: ask another node`)
-  if (!membership) return reject(`${state.self.node} knows no membership yet: run roomfence init`)
-  if (request.by.trim() === '') return reject('by is empty: say who asks for it')
-  return type.judge(request, { state, membership, nowMs, reported })
 }

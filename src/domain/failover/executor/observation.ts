@@ -1,21 +1,21 @@
 /** Watches the pods of the fenced nodes and their related objects. */
 import { ClusterCache, type Listener } from '../../../lib/kubernetes/cache.ts'
-import type { CallOptions, KubeClient } from '../../../lib/kubernetes/client.ts'
+import type { KubeClient } from '../../../lib/kubernetes/client.ts'
 import { isKubeError, type KubeError } from '../../../lib/kubernetes/errors.ts'
 import type { NodeView } from '../../../lib/kubernetes/node.ts'
 import { podView, unboundPodView } from '../../../lib/kubernetes/pod.ts'
-import { listAt, SharedParts, textAt } from '../../../lib/kubernetes/reading.ts'
-import { fullNameOf, type LeaseView, leaseView, paths } from '../../../lib/kubernetes/resources.ts'
+import { SharedParts } from '../../../lib/kubernetes/sharing.ts'
+import { type LeaseView, leaseView, paths } from '../../../lib/kubernetes/resources.ts'
 import { volumeAttachmentView } from '../../../lib/kubernetes/volumes.ts'
 import { startCollection, type WatchEnding } from '../../../lib/kubernetes/watch.ts'
 import { readWebhooks } from '../../../lib/kubernetes/webhooks.ts'
 import { sleep } from '../../../lib/time/clock.ts'
 import { emptyFenceStatus, type FenceStatus } from '../fence/fence.ts'
 import { fullName } from '../fence/names.ts'
-import type { Medik8s } from '../fence/medik8s-marks.ts'
 import { NODE_LEASE_NAMESPACE } from '../plan/leases.ts'
 import type { Snapshot } from '../plan/snapshot.ts'
 import { refusalReason } from './rbac.ts'
+import { TEMPLATES, readMedik8s } from './medik8s-settings.ts'
 
 interface ObservationOptions {
   readonly client: KubeClient
@@ -170,25 +170,6 @@ const only =
     const item = project(object)
     return belongs(item) ? item : undefined
   }
-
-// Reads the Medik8s settings that affect a running failover.
-
-const REMEDIATION_GROUP = 'remediation.medik8s.io'
-const SELF_REMEDIATION_GROUP = 'self-node-remediation.medik8s.io'
-const TEMPLATES = `/apis/${SELF_REMEDIATION_GROUP}/v1alpha1/selfnoderemediationtemplates`
-
-/** The `namespace/name` of a template, if it deletes all pods of a node. */
-export const deletingTemplate = (template: unknown): string | undefined =>
-  textAt(template, 'spec', 'template', 'spec', 'remediationStrategy') === 'ResourceDeletion' ? fullNameOf(template) : undefined
-
-/** Undefined: it is not installed. Rejects with `KubeError`. */
-async function readMedik8s(client: KubeClient, call: CallOptions): Promise<Medik8s | undefined> {
-  const groups = listAt(await client.get('/apis', call), 'groups').map((group) => textAt(group, 'name'))
-  if (!groups.includes(REMEDIATION_GROUP)) return undefined
-  if (!groups.includes(SELF_REMEDIATION_GROUP)) return { deletesPodsBy: undefined }
-  const { items } = await client.list(TEMPLATES, { project: deletingTemplate, ...call })
-  return { deletesPodsBy: items[0] }
-}
 
 // Reads what a failover of some nodes would see. It reads the cluster once, and writes nothing.
 

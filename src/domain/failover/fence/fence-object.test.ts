@@ -7,7 +7,8 @@ import { textAt } from '../../../lib/kubernetes/reading.ts'
 import { paths } from '../../../lib/kubernetes/resources.ts'
 import { createVm, DEMO_NAMESPACE } from '../../../testbed/stand-ins/cluster/fixtures.ts'
 import { emptyFenceStatus, type FenceStatus, type VmRecord } from './fence.ts'
-import { mergeStatus, readFence, readFences, withOwnFences, writeFenceStatus } from './fence-object.ts'
+import { readFence, readFences, withOwnFences, writeFenceStatus } from './fence-object.ts'
+import { mergeStatus } from './merge-records.ts'
 
 test('a failover finishes although a Fence of an earlier installation has its name', async () => {
   const bed = await createFailoverBed()

@@ -4,7 +4,7 @@ import { inUseName, type PersistentVolumeView } from '../../../lib/kubernetes/vo
 import type { RecordedAttachment } from '../fence/fence.ts'
 import { fullName } from '../fence/names.ts'
 import { isOutOfService } from '../fence/taints.ts'
-import { writePathOf } from './classify.ts'
+import { writePathOf } from './write-path.ts'
 import { hasOtherStorage } from './held-mounts.ts'
 import type { AgeMs, PlanInput } from './plan-input.ts'
 import type { PodVerdict } from './pod-verdict.ts'

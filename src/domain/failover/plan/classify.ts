@@ -1,12 +1,12 @@
 /** Classifies the pods of fenced nodes, which decides their order and the proof that they need (docs/protocol/execution.md). Pure. */
 import type { VirtualMachineInstanceView, VirtualMachineView } from '../../../lib/kubernetes/kubevirt.ts'
 import { claimsOf, isLauncher, mayServeStorage, type PodView, type PodVolume } from '../../../lib/kubernetes/pod.ts'
-import { type PersistentVolumeView, volumeFormOf } from '../../../lib/kubernetes/volumes.ts'
+import { type PersistentVolumeView } from '../../../lib/kubernetes/volumes.ts'
 import { fullName, isOptedOut, OPT_OUT_ANNOTATION, PRIORITY_ANNOTATION } from '../fence/names.ts'
-import type { VolumeName } from '../fence/proofs.ts'
 import { toleratesEverything, toleratesFence } from '../fence/taints.ts'
 import type { FailoverConfig, PodSelector } from './config.ts'
 import { type Snapshot, volumesByClaim } from './snapshot.ts'
+import { type SharedPath, type Drivers, type Volume, isShared, writePathOf } from './write-path.ts'
 
 /** Pods are deleted in this order. `hotplug` pods come last, because garbage collection usually removes them. */
 export type PodClass = 'control' | 'launcher' | 'migration-target' | 'stateful' | 'job' | 'other' | 'hotplug'
@@ -277,45 +277,4 @@ function finishedPods(pods: readonly PodView[], instances: ReadonlyMap<string, V
     return hasMoved || (launchers.get(instance.uid) ?? []).some((other) => isNewerLauncher(other, pod))
   }
   return new Set(pods.filter((pod) => hasEnded(pod) && isFinished(pod)))
-}
-
-// Classifies a volume by the path that its writes take. Every decision about a volume's proof starts here, because the name of a driver
-// is not enough: LINSTOR's driver serves both DRBD devices and NFS exports. Pure.
-
-/** `name` is what the data gate is asked about. For a DRBD driver, its handle is the DRBD resource. */
-export type SharedPath = { readonly name: VolumeName } & (
-  | { readonly kind: 'drbd' }
-  /** The storage can block a fenced node. */
-  | { readonly kind: 'closable' }
-  /** Only the end of the node's kernel stops its writes. */
-  | { readonly kind: 'kernel'; readonly why: string }
-)
-
-/** No other node can write a `local` volume, and no node can write a `read-only` one. */
-export type WritePath = SharedPath | { readonly kind: 'local' | 'read-only' }
-
-export type Drivers = Pick<FailoverConfig, 'drbdDrivers' | 'closedDrivers' | 'localDrivers'>
-
-/** A volume that is defined inside a pod has only a driver. */
-type Volume = Pick<PersistentVolumeView, 'driver'> & Partial<PersistentVolumeView>
-
-const isShared = (path: WritePath): path is SharedPath => 'name' in path
-
-export function writePathOf(volume: Volume, { drbdDrivers, closedDrivers = [], localDrivers }: Drivers): WritePath {
-  const { driver, handle = '', accessModes = [], attributes = [] } = volume
-  if (accessModes.length > 0 && accessModes.every((mode) => mode === 'ReadOnlyMany')) return { kind: 'read-only' }
-  if (volume.isNodeLocal || localDrivers.includes(driver)) return { kind: 'local' }
-  if (handle === '' || !drbdDrivers.includes(driver)) {
-    const name = { driver, handle }
-    if (handle !== '' && closedDrivers.includes(driver)) return { kind: 'closable', name }
-    return { kind: 'kernel', name, why: `its storage (${driver}) is not DRBD` }
-  }
-  const form = volumeFormOf(handle, attributes)
-  const name = { driver, handle: form.resource }
-  if (form.kind === 'device') return { kind: 'drbd', name }
-  const why =
-    form.kind === 'nfs-export'
-      ? `it writes to ${form.resource} through NFS`
-      : `its volume ${form.resource} has ${form.unknown}, which this version of roomfence does not know`
-  return { kind: 'kernel', name, why }
 }

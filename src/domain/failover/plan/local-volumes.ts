@@ -4,7 +4,7 @@
  */
 import { claimsOf } from '../../../lib/kubernetes/pod.ts'
 import { HOST_LABELS, type PersistentVolumeView } from '../../../lib/kubernetes/volumes.ts'
-import { writePathOf } from './classify.ts'
+import { writePathOf } from './write-path.ts'
 import type { PlanInput } from './plan-input.ts'
 
 type Evidence = Pick<PlanInput, 'snapshot' | 'dataGate' | 'config'>

@@ -3,12 +3,12 @@ import { type Problem, problemKey } from '../../../lib/problem.ts'
 import type { OperatorNeed, VmRecord } from '../fence/fence.ts'
 import { compareText, fullName } from '../fence/names.ts'
 import { taintText } from '../fence/taints.ts'
-import { writePathOf } from './classify.ts'
+import { writePathOf } from './write-path.ts'
 import type { AgeMs, Failure, PlanInput } from './plan-input.ts'
 import type { PodVerdict } from './pod-verdict.ts'
-import { volumesByClaim } from './snapshot.ts'
 import { isDelete, type Stage } from './steps.ts'
 import { creationObstacle } from './vm.ts'
+import { mayRunTwice } from './run-twice.ts'
 
 /** Agents, replicas and controllers normally respond within this time. A longer wait without a known end needs an operator. */
 const OPERATOR_AFTER_MS = 10_000
@@ -202,25 +202,3 @@ function needOfStuck(reason: string, fence: string, verdicts: readonly PodVerdic
     next: `remove that toleration or opt-out from its Deployment, and then: kubectl -n ${pod.namespace} delete pod ${pod.name} --force`,
   }
 }
-
-// Virtual machines that others started elsewhere before anything proved that their node has stopped: they may run twice. Pure.
-
-/** Someone force-deleted its pod or Node. The danger ends when a proof holds. */
-export function mayRunTwice({ committed, snapshot, proofs, config }: PlanInput, workload: VmRecord): boolean {
-  const node = committed.nodes.find((one) => one === workload.node)
-  if (node === undefined || workload.proof !== '' || proofs.node(node).isProved) return false
-  const claims = snapshot.vmis.get(fullName(workload))?.claims ?? []
-  const byClaim = volumesByClaim(snapshot)
-  const ofClaims = claims.map((claim) => byClaim.get(`${workload.namespace}/${claim}`) ?? [])
-  const paths = ofClaims.flat().map((volume) => writePathOf(volume, config))
-  const handles = paths.flatMap((path) => (path.kind === 'drbd' ? [path.name.handle] : []))
-  const isDrbd = ofClaims.every(({ length }) => length > 0) && handles.length === paths.length
-  return !isDrbd || handles.length === 0 || !proofs.workload(node, handles).isProved
-}
-
-export const runsTwice = (workload: VmRecord, newNode: string): VmRecord => ({
-  ...workload,
-  state: 'moved',
-  newNode,
-  reason: `another controller started it on ${newNode} before ${workload.node} was known to have stopped: it may run twice`,
-})

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest'
 import { exampleInput, exampleLauncher, exampleRecord, exampleVm, exampleVmi } from '../../../../test/support/failover-examples.ts'
 import type { VirtualMachineInstanceView } from '../../../lib/kubernetes/kubevirt.ts'
 import type { PodView } from '../../../lib/kubernetes/pod.ts'
-import { mergeStatus } from '../fence/fence-object.ts'
+import { mergeStatus } from '../fence/merge-records.ts'
 import { emptyFenceStatus, type FenceStatus, type RecordedUnfence } from '../fence/fence.ts'
 import { planFailover } from './plan.ts'
 

@@ -12,17 +12,8 @@ import { paths } from '../../../lib/kubernetes/resources.ts'
 import type { Log } from '../../../lib/observe/log.ts'
 import { CachedRead } from '../../../lib/time/poll.ts'
 import type { Plugin, PowerContext, PowerState, PowerSwitch } from '../../plugin.ts'
-import {
-  type Bmc,
-  createBmc,
-  isMachineOf,
-  isSameUuid,
-  type Machine,
-  type NodeMachine,
-  otherOwner,
-  type System,
-  unknowable,
-} from './redfish.ts'
+import { type Bmc, createBmc, type System } from './redfish.ts'
+import { isMachineOf, isSameUuid, type Machine, type NodeMachine, otherOwner, unknowable } from './machine-identity.ts'
 
 const ANSWER_MS = 5_000
 /** The BMCs are verified one after the other, and share one list of Nodes. */

@@ -8,7 +8,7 @@ import { defaultTimings } from '../../../consensus/protocol/timings.ts'
 import type { KubeClient } from '../../../lib/kubernetes/client.ts'
 import { paths } from '../../../lib/kubernetes/resources.ts'
 import { CSI_ADDONS_NODES, NETWORK_FENCE_CLASSES, NETWORK_FENCES, newNetworkFence } from '../../failover/fence/network-fence.ts'
-import { openStorage } from '../../unfence/unfence.ts'
+import { openStorage } from '../../unfence/open-storage.ts'
 import { ClosedStorage } from './closed-storage.ts'
 
 const DRIVER = 'rbd.csi.ceph.com'

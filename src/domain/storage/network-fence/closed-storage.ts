@@ -18,14 +18,12 @@ import type { Env } from '../../env.ts'
 import { CEPH_CSI_CONFIGS, refusalReason } from '../../failover/executor/rbac.ts'
 import type { CommittedFence } from '../../failover/fence/fence.ts'
 import {
-  addressesOf,
   restoredBlock,
   CSI_ADDONS_NODES,
   driverClientsIn,
   type FenceClasses,
   isUndone,
   judgeNetworkFence,
-  type KnownClients,
   latestNamed,
   latestOfOurs,
   NETWORK_FENCE_CLASSES,
@@ -35,13 +33,13 @@ import {
   networkFenceOf,
   newBeside,
   newNetworkFence,
-  noteClients,
   ofEarlierFences,
   otherStorage,
   takenOver,
   whyNotYet,
   withBeside,
 } from '../../failover/fence/network-fence.ts'
+import { addressesOf, type KnownClients, noteClients } from '../../failover/fence/client-addresses.ts'
 import type { Plugin, StorageSystem } from '../../plugin.ts'
 import { isReader } from '../readers.ts'
 

@@ -1,7 +1,8 @@
 /** A simulated watchdog, and the thread on which the shipped loop pets it while an adversary starves the process. */
 import type { WatchdogHost } from '../../../app/agent/guard/watchdog.ts'
 import { mayRunUntilMs } from '../../../consensus/protocol/running.ts'
-import { keepPetting, type PetTask } from '../../../domain/containment/petter.ts'
+import type { PetTask } from '../../../domain/containment/petter.ts'
+import { keepPetting } from '../../../domain/containment/pet-loop.ts'
 import type { SimNode, World } from '../world/world.ts'
 import { type AgentProcess, ignore } from './adapters.ts'
 import { jittered, stopToBrink, whenAwake } from './process.ts'

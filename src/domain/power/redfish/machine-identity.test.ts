@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { isMachineOf, isSameUuid, type NodeMachine, otherOwner, unknowable } from './redfish.ts'
+import { isMachineOf, isSameUuid, type NodeMachine, otherOwner, unknowable } from './machine-identity.ts'
 
 const UUID = '4c4c4544-0042-3510-8058-b9c04f4b4e31'
 const SWAPPED = '44454c4c-4200-1035-8058-b9c04f4b4e31'

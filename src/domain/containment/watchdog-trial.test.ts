@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { WatchdogTrial } from './watchdog.ts'
+import { WatchdogTrial } from './watchdog-trial.ts'
 
 let directory = ''
 beforeEach(() => {

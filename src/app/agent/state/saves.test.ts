@@ -2,7 +2,7 @@ import { setImmediate as settled } from 'node:timers/promises'
 import { expect, test, vi } from 'vitest'
 import { agent } from '../../../../test/support/protocol-states.ts'
 import { createMetrics } from '../../../lib/observe/metrics.ts'
-import { Saves } from './store.ts'
+import { Saves } from './saves.ts'
 
 test('an idle agent finds a full disk, its repair and a hanging disk within a minute each', async () => {
   const { state } = agent('a1')

@@ -5,7 +5,8 @@ import type { KubeClient } from '../../lib/kubernetes/client.ts'
 import { KubeError } from '../../lib/kubernetes/errors.ts'
 import { paths } from '../../lib/kubernetes/resources.ts'
 import { NETWORK_FENCE_CLASSES, newNetworkFence } from '../failover/fence/network-fence.ts'
-import { finishUnfence, openStorage } from './unfence.ts'
+import { finishUnfence } from './unfence.ts'
+import { openStorage } from './open-storage.ts'
 
 const b1 = nodeId('b1')
 const made = newNetworkFence({ fence: exampleFence, node: b1, driver: 'rbd', fenceClass: 'rbd-fence', cidrs: ['192.0.2.1/32'] })

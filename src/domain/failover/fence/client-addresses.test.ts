@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { addressesOf, areOverlapping, type KnownClients, noteClients } from './network-fence.ts'
+import { addressesOf, areOverlapping, type KnownClients, noteClients } from './client-addresses.ts'
 
 const DRIVER = 'rbd.csi.example.com'
 const knownOf = (...clients: readonly (readonly [node: string, ...cidrs: string[]])[]): KnownClients => {

@@ -5,7 +5,7 @@ import { type NodeId, nodeId } from '../../../consensus/protocol/ids.ts'
 import { confirmerOf } from '../../../consensus/protocol/proof.ts'
 import type { Confirmations } from '../../../consensus/wire/statements.ts'
 import { createLog } from '../../../lib/observe/log.ts'
-import { ConfirmationRelay } from './coordinator.ts'
+import { ConfirmationRelay } from './confirmations.ts'
 
 const LATER = 20_000
 

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, expect, test } from 'vitest'
 import { SAFE_EXIT_FLAGS } from '../boot-guard/host-files.ts'
-import { writeHostCommand } from './agent.ts'
+import { writeHostCommand } from './host-command.ts'
 import { asTyped } from './terminal.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'roomfence-host-command-'))

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { SleepDetector } from './host.ts'
+import { SleepDetector } from './sleep-detector.ts'
 
 test('each suspend is reported once, and one from before the start is ignored', () => {
   let gapMs = 3_600_000

@@ -1,7 +1,7 @@
 import { expect, onTestFinished, test } from 'vitest'
 import { createFailoverBed } from '../../../../test/support/failover-bed.ts'
 import { first } from '../../../../test/support/protocol-states.ts'
-import { createKey } from './init.ts'
+import { createKey } from './create-key.ts'
 
 test('the key is created once, and never for a cluster that is already running', async () => {
   const bed = await createFailoverBed()

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { createCommand, parseReading } from './instance.ts'
+import { createCommand, parseReading } from './command-instance.ts'
 
 const shell = (script: string) => createCommand({ program: ['/bin/sh', '-c', script, 'datastore'], timeoutMs: 5_000 })
 

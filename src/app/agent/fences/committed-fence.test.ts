@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { fencing, first, unfencing } from '../../../../test/support/protocol-states.ts'
 import { nodeId } from '../../../consensus/protocol/ids.ts'
 import { type Membership, nextEpoch, withStanding } from '../../../consensus/protocol/membership.ts'
-import { fencingEpochs } from './failovers.ts'
+import { fencingEpochs } from './committed-fence.ts'
 
 const b1 = nodeId('b1')
 const alone = fencing(first, 'b1')

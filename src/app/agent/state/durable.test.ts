@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { fencing, first } from '../../../../test/support/protocol-states.ts'
 import { bootId, incarnation, nodeId } from '../../../consensus/protocol/ids.ts'
 import { type Durable, newDurable } from '../../../consensus/protocol/state.ts'
-import { storedStateAsJson, parseStoredState } from './store.ts'
+import { storedStateAsJson, parseStoredState } from './durable.ts'
 
 const fence = fencing(first, 'b1')
 const durable = { ...newDurable(bootId('boot-1')), membership: fence }

@@ -1,7 +1,7 @@
 import { afterEach, expect, test } from 'vitest'
 import { createFailoverBed } from '../../../../test/support/failover-bed.ts'
 import { rbacRules, volumeReleaseRule } from '../../../domain/failover/executor/rbac.ts'
-import { lackingRights, mayReleaseVolumes } from './cluster-reads.ts'
+import { lackingRights, mayReleaseVolumes } from './own-rights.ts'
 
 const endings: (() => Promise<void>)[] = []
 afterEach(async () => {

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { kubeletStatusMs } from './host.ts'
+import { kubeletStatusMs } from './kubelet-period.ts'
 
 test.each([
   [undefined, undefined],

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { podView } from './pod.ts'
-import { SharedParts } from './reading.ts'
+import { SharedParts } from './sharing.ts'
 
 /** As the API server sends it: nothing of one pod is part of another. */
 const pod = (name: string, labels: object): unknown =>
