@@ -32,6 +32,9 @@ test('a writer resumes although one replica got a new disk while it was cut off'
   for (const volume of site.world.volumes) copyAnew(volume, indexOf(site, 'b1'), 60_000)
   await site.wait(1_000)
   site.apply({ kind: 'heal' })
+  cutStorage(site, 'b2', ['a1'])
+  await site.wait(1_500)
+  site.apply({ kind: 'heal' })
   await site.wait(10_000)
   expect(site.harm([])).toMatchObject({ violations: [], down: 0, killed: 0 })
 })
@@ -63,18 +66,19 @@ test('the agents open a connection again that DRBD refused because a satellite m
   const isRefused = ({ sides }: Mesh): boolean => sides.some(({ ends }) => ends.some(({ connection }) => connection === 'StandAlone'))
   expect(site.world.volumes.every(isRefused)).toBe(true)
   site.apply({ kind: 'heal' })
-  await site.wait(45_000)
+  // An aborted migration would reconnect them too, but only after 30 s.
+  await site.wait(20_000)
   expect([site.world.volumes.some(isRefused), site.harm([]).down]).toEqual([false, 0])
 })
 
 test('a writer that lost its replicas one after the other costs no full copy when both return', async () => {
-  const site = await siteOf({ nodesOfRooms: [3, 3] })
+  const site = await siteOf({ nodesOfRooms: [3, 3], resyncMs: [0, 0] })
   site.apply({ kind: 'power-off', target: 'b1' })
   await site.wait(25_000)
   site.apply({ kind: 'power-off', target: 'a1' })
   await site.wait(25_000)
   for (const target of ['a1', 'b1']) site.apply({ kind: 'power-on', target })
-  await site.wait(150_000)
+  await site.wait(110_000)
   expect([countOf(site, 'drbd copy-all'), site.suspects, site.harm([])]).toMatchObject([0, [], { violations: [], down: 0 }])
   // Only a write that hung at the second loss can miss a replica, and no VM reads that one meanwhile.
   expect([...site.world.counts.keys()].filter((name) => name.startsWith('exception'))).toEqual([])
