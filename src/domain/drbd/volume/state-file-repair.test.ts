@@ -43,7 +43,7 @@ test('0.3.0 does not offer a suspect replica as a source', () => {
 
 test('a new process does not rely on marks, and a new boot not on a copy', () => {
   const marks: SavedVolume = { ...known, suspicion: { kind: 'marks', signal: 1, sinceMs: 0 }, rollbackSource: 'b1' }
-  const copying: SavedVolume = { ...marks, suspicion: { kind: 'copying', signal: 1 } }
+  const copying: SavedVolume = { ...marks, suspicion: { kind: 'copying', signal: 1, sinceMs: 0 } }
   expect([restarted(marks), restarted(copying), rebooted(copying)].map(({ suspicion }) => suspicion?.kind)).toEqual([
     'full',
     'copying',

@@ -85,7 +85,11 @@ export function repairOf(saved: SavedVolume, file: Fields, name: string, isSameB
   const fields: Partial<SavedVolume> = {
     memory,
     suspicion:
-      suspicion === 'copying' && isSameBoot ? { kind: 'copying', signal: 0 } : suspicion === undefined ? undefined : { kind: 'full' },
+      suspicion === 'copying' && isSameBoot
+        ? { kind: 'copying', signal: 0, sinceMs: -Infinity }
+        : suspicion === undefined
+          ? undefined
+          : { kind: 'full' },
     rollbackSource: typeof rollbackSource === 'string' ? rollbackSource : undefined,
     accused: accusedInFull(
       chosenOver,

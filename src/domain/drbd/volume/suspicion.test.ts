@@ -10,7 +10,7 @@ const risen = (ends: Readonly<Record<string, End>> = { a1: {} }) =>
   volumeWith({ ...ends, a2: { ...WRITER, signals: { raisedOwnDisk: 2 } } }, { signals: { disturbed: 1, last: 2 } })
 const marks: Suspicion = { kind: 'marks', signal: 2, sinceMs: 0 }
 const full: Suspicion = { kind: 'full' }
-const copying: Suspicion = { kind: 'copying', signal: 2 }
+const copying: Suspicion = { kind: 'copying', signal: 2, sinceMs: 0 }
 const clean: Said = { a1: {}, a2: {} }
 
 const next = (before: Suspicion | undefined, resource: Resource, change: Parameters<typeof repairReading>[2] = {}, suspects = ['']) =>
@@ -120,6 +120,10 @@ describe('a suspicion that needs a full copy', () => {
 
   test('follows a full copy, whoever ordered it, and then waits for late marks', () => {
     expect([next(full, target), next(copying, done, { previous: target })]).toEqual(['copying', 'marks'])
+  })
+
+  test('also follows a copy that began and ended between two readings', () => {
+    expect([4_999, 5_000].map((nowMs) => next(copying, done, { previous: done, nowMs }))).toEqual(['copying', 'marks'])
   })
 
   test('needs another copy if a connection was lost during the first', () => {

@@ -39,13 +39,13 @@ import {
   markedKib,
   type Resource,
 } from '../model.ts'
-import { SUSPICION_SETTLE_MS } from '../times.ts'
+import { MAX_REPORTED_READING_AGE_MS, SUSPICION_SETTLE_MS } from '../times.ts'
 
 export type Suspicion =
   /** `signal`: a later disturbance counts. `sinceMs`: since when nothing has spoken against its end. */
   | { readonly kind: 'marks'; readonly signal: number; readonly sinceMs: number }
   | { readonly kind: 'full' }
-  | { readonly kind: 'copying'; readonly signal: number }
+  | { readonly kind: 'copying'; readonly signal: number; readonly sinceMs: number }
 
 const FULL: Suspicion = { kind: 'full' }
 
@@ -98,17 +98,19 @@ export function nextSuspicion(
   if (resource.connections.some((one) => isCopiedFrom(one) && isSuspect(one.peer))) return FULL
   const copied = resource.signals?.fullCopyBegan
   const known = before ?? arising(reading, isSuspect)
-  const state = known && isNew(copied, reading) ? ({ kind: 'copying', signal: copied } as const) : known
+  const state = known && isNew(copied, reading) ? ({ kind: 'copying', signal: copied, sinceMs: nowMs } as const) : known
   if (state === undefined) return undefined
   switch (state.kind) {
     case 'full':
       return state
     case 'copying':
       if (previous === undefined && state === before)
-        return hasDisk(resource, 'Inconsistent') ? { kind: 'copying', signal: lastSignal(reading) } : FULL
+        return hasDisk(resource, 'Inconsistent') ? { ...state, signal: lastSignal(reading) } : FULL
       if (isDisturbedAfter(state.signal, reading)) return FULL
-      // The reading in which the signal first shows may be older than the signal.
-      return hasDisk(resource, 'UpToDate') && state === before && resource !== previous
+      // The reading in which the signal first shows may be older than the signal. Or it is the last one, because the copy was short.
+      return hasDisk(resource, 'UpToDate') &&
+        state === before &&
+        (resource !== previous || nowMs - state.sinceMs >= MAX_REPORTED_READING_AGE_MS)
         ? { kind: 'marks', signal: state.signal, sinceMs: nowMs }
         : state
     case 'marks':
