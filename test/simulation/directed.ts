@@ -26,6 +26,7 @@ import {
 } from './directed-schedules.ts'
 import { datastoreMutations } from './datastore-mutations.ts'
 import { guardMutations } from './guard-mutations.ts'
+import { replicaMutations } from './replica-mutations.ts'
 import { runtimeMutations } from './runtime-mutations.ts'
 import { lostWithItsApi } from './datastore-schedules.ts'
 import { shutdownAborted, shutdownStuck } from './consent-schedules.ts'
@@ -64,6 +65,7 @@ export const directed: readonly DirectedMutation[] = [
   ...datastoreMutations,
   ...runtimeMutations,
   ...guardMutations,
+  ...replicaMutations,
   ...regressionMutations,
   ...rareMutations,
   {

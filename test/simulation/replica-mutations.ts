@@ -1,0 +1,84 @@
+/** One broken rule for each of the observer's checks of repairs, verdicts and votes. */
+import { edit } from '../support/mutation.ts'
+import { cut, type DirectedSchedule, mend, scheduleOf } from './directed-schedules.ts'
+import type { DirectedMutation } from './mutant.ts'
+
+const diskless = (replicas = ['a1', 'b1']) =>
+  ({ vms: 1, isFreezeMode: true, storage: { volumes: [{ home: 'b2', replicas }], hasQuorum: false, upMs: [0, 0] } }) as const
+
+/** The writer b2 loses both replicas, and resumes on b1 in the old generation. a1 then returns without a resync. */
+const oldGeneration: DirectedSchedule = (seed) =>
+  scheduleOf(seed, {
+    options: diskless(),
+    planned: [
+      [5_000, { kind: 'power-off', target: 'a1' }, ...cut('b1', 'b2')],
+      [6_500, ...mend('b1', 'b2')],
+      [20_000, { kind: 'power-on', target: 'a1' }],
+    ],
+    untilMs: 45_000,
+    isLeftUnrepaired: true,
+  })
+
+export const replicaMutations: readonly DirectedMutation[] = [
+  {
+    name: 'a suspect replica overwrites the complete one',
+    edits: [
+      edit('domain/drbd/plan/repair.ts#planCopy', 'view.suspects.size === 0 ||', ''),
+      edit('domain/drbd/plan/repair.ts#planCopy', 'ends.find((end) => end.peer === self)?.repair ?? {}', "{ suspicion: 'full' }"),
+      edit('domain/drbd/plan/repair.ts#planCopy', '!view.currentReplicas().has(self)', 'view.currentReplicas().size !== 1'),
+      edit('domain/drbd/plan/repair.ts#planCopy', 'isFirstSource(view, ends)', '!view.currentReplicas().has(self)'),
+    ],
+    caughtBy: 'lost-write',
+    seeds: 3,
+    schedule: oldGeneration,
+  },
+  {
+    name: 'a copy of the marked blocks ends a suspicion that needs a full one',
+    edits: [
+      edit('domain/drbd/plan/repair.ts#planCopy', "{ kind: 'copy-all', ...command }", "{ kind: 'copy-marked', ...command }"),
+      edit(
+        'domain/drbd/volume/suspicion.ts#nextSuspicion',
+        'resource.signals?.fullCopyBegan',
+        'resource.connections[0]?.signals?.resyncedFrom',
+      ),
+    ],
+    caughtBy: 'lost-write',
+    seeds: 3,
+    schedule: oldGeneration,
+  },
+  {
+    name: 'a replica that missed writes during its fence calls itself current',
+    edits: [edit('domain/drbd/volume/verdict.ts#judgeReplica', 'view.approvedBy !== undefined', 'true')],
+    caughtBy: 'P4 no stale start',
+    seeds: 3,
+    // Its VM waits, so only the verdict is wrong.
+    schedule: (seed) =>
+      scheduleOf(seed, {
+        options: { ...diskless(), nodesOfRooms: [3, 3], paths: 2 },
+        planned: [
+          [5_000, ...cut('a1', 'a', 'b', 'witness', 'api')],
+          [15_000, ...mend('a1', 'a', 'b', 'witness', 'api'), { kind: 'cut', from: 'a1', to: 'b', isOneWay: false, path: 1 }],
+          [18_000, { kind: 'unfence', target: 'a1' }],
+        ],
+        untilMs: 35_000,
+        isLeftUnrepaired: true,
+      }),
+  },
+  {
+    name: 'a vote waits for a long resync although the witness votes',
+    edits: [edit('domain/drbd/site/in-sync.ts#catchUp', 'mayVoteEarly && isConnected', 'false')],
+    caughtBy: 'P7 no stall',
+    seeds: 3,
+    schedule: (seed) =>
+      scheduleOf(seed, {
+        options: { ...diskless(), resyncMs: [600_000, 600_000] },
+        planned: [
+          [5_000, { kind: 'power-off', target: 'a1' }],
+          [12_000, { kind: 'power-on', target: 'a1' }],
+          [25_000, { kind: 'unfence', target: 'a1' }],
+        ],
+        untilMs: 95_000,
+        isLeftUnrepaired: true,
+      }),
+  },
+]
