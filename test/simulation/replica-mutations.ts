@@ -41,6 +41,8 @@ export const replicaMutations: readonly DirectedMutation[] = [
         'resource.signals?.fullCopyBegan',
         'resource.connections[0]?.signals?.resyncedFrom',
       ),
+      // A stale read would be found first.
+      edit('domain/drbd/plan/repair.ts#planReads', '!isUnwanted && unread.has(peer)', 'false'),
     ],
     caughtBy: 'lost-write',
     seeds: 3,
