@@ -256,6 +256,9 @@ function doubtAbout(verdict: PodVerdict, fit: Fit | undefined, next: NextStart |
   const { unbound } = nextVolumes(verdict, next, context)
   if (unbound.length > 0)
     return judged('unknown', 'Storage', `its next start needs the claim ${unbound.join(', ')}, which has no volume yet`)
+  const [hostDisk] = next?.hostDisks ?? []
+  if (hostDisk !== undefined)
+    return judged('unknown', 'Storage', `its hostDisk ${hostDisk} is a file on its node, which another node may lack`)
   if (fit?.answer !== 'fits') return judged('unknown', 'Placement', fit ? fitText(fit) : 'its pod began or ended during the count')
   const survivors = cluster.nodes.filter(
     ({ name, isReady }) => isReady && !fenced.has(name) && !committed.nodes.some((one) => one === name),

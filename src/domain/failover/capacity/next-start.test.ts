@@ -88,6 +88,8 @@ describe('what a launcher has beyond its spec', () => {
 describe('the resources of a template', () => {
   test.each([
     ['more memory than any node has', { memory: { guest: '1Ti' } }, 'unprotected'],
+    ['a limit that KubeVirt takes as its request', { resources: { limits: { memory: '1Ti' } } }, 'unprotected'],
+    ['another CPU limit', { resources: { limits: { cpu: '200' } } }, 'unknown'],
     ['a little more memory', { memory: { guest: '2Gi' } }, 'protected'],
     ['a CPU feature that no survivor has', { cpu: { features: [{ name: 'vmx' }] } }, 'unprotected'],
     ['an optional CPU feature', { cpu: { features: [{ name: 'vmx', policy: 'optional' }] } }, 'protected'],
@@ -183,4 +185,19 @@ test('a VM that was killed earlier, and never restarted, is not part of the fore
   const status = { phase: 'Failed', containerStatuses: [{ name: 'compute', state: { terminated: { exitCode: 137 } } }] }
   const killed = vmOf('db', { vm: { runStrategy: 'Manual' }, status: { phase: 'Failed' } })
   expect((await drillOf(killed.map((one) => (one.kind === 'Pod' ? { ...one, status } : one)))).vms).toEqual([])
+})
+
+test.each([
+  [false, 'unknown'],
+  [true, 'protected'],
+])('a VM with a hostDisk that is shared: %s, is %s', async (shared, state) => {
+  const guest = { volumes: [disk('db'), { name: 'scratch', hostDisk: { path: '/srv/scratch.img', type: 'Disk', shared } }] }
+  expect(await stateOf(vmOf('db', { template: guest, instance: guest }))).toBe(state)
+})
+
+test('a network that only the template has may need a device, so the restart is unknown', async () => {
+  const definition = { kind: 'network-attachment-definition', metadata: { namespace: 'vms', name: 'fast' } }
+  const guest = { networks: [{ name: 'second', multus: { networkName: 'fast' } }] }
+  const stateWith = async (options: VmOptions) => stateOf([definition, ...vmOf('db', options)])
+  expect([await stateWith({ template: guest }), await stateWith({ template: guest, instance: guest })]).toEqual(['unknown', 'protected'])
 })

@@ -19,6 +19,8 @@ export interface GuestSpec {
   /** The other fields that change the pod's placement, as text to compare. Those that the spec leaves to a default are absent. */
   readonly demands: Readonly<Record<string, string>>
   readonly disks: readonly { readonly claim: string; readonly isHotplugged: boolean }[]
+  /** The paths of the disks that are files on its node. */
+  readonly hostDisks: readonly string[]
   /** The objects that its launcher mounts or joins, as `namespace/name`. */
   readonly references: Readonly<Record<'secrets' | 'configMaps' | 'serviceAccounts' | 'networks', readonly string[]>>
   /** An instance type or a preference completes this template. */
@@ -45,7 +47,7 @@ const CONFIG_MAP_FIELDS = [
 ]
 const DEMAND_FIELDS = [
   ...['cores', 'sockets', 'threads', 'model', 'dedicatedCpuPlacement', 'isolateEmulatorThread'].map((field) => ['domain', 'cpu', field]),
-  ['domain', 'resources', 'requests', 'cpu'],
+  ...['requests', 'limits'].map((kind) => ['domain', 'resources', kind, 'cpu']),
   ['domain', 'memory', 'hugepages'],
   ['domain', 'launchSecurity'],
   ['architecture'],
@@ -63,6 +65,7 @@ export function guestSpec(object: unknown, namespace: string, compatibleSchedule
     (device) => textAt(device, 'deviceName') || [],
   )
   const volumes = listAt(spec, 'volumes')
+  const requested = bytesAt(domain, 'resources', 'requests', 'memory') || bytesAt(domain, 'resources', 'limits', 'memory')
   const named = (items: readonly unknown[], fields: readonly (readonly string[])[]): readonly string[] =>
     items
       .flatMap((item) => fields.flatMap((path) => textAt(item, ...path) || []))
@@ -74,7 +77,7 @@ export function guestSpec(object: unknown, namespace: string, compatibleSchedule
       nodeSelector: { ...rules.nodeSelector, ...Object.fromEntries(features.map((one) => [FEATURE_PREFIX + textAt(one, 'name'), 'true'])) },
       requests: Object.fromEntries(devices.map((name) => [name, devices.filter((other) => other === name).length])),
     },
-    memory: { requested: bytesAt(domain, 'resources', 'requests', 'memory'), guest: bytesAt(domain, 'memory', 'guest') },
+    memory: { requested, guest: bytesAt(domain, 'memory', 'guest') },
     demands: Object.fromEntries(
       DEMAND_FIELDS.flatMap((path) => (at(spec, ...path) ? [[path.join('.'), demandText(at(spec, ...path))]] : [])),
     ),
@@ -82,6 +85,7 @@ export function guestSpec(object: unknown, namespace: string, compatibleSchedule
       const claim = diskClaimOf(volume) || textAt(volume, 'ephemeral', 'persistentVolumeClaim', 'claimName')
       return claim === '' ? [] : [{ claim, isHotplugged: isHotpluggable(volume) }]
     }),
+    hostDisks: volumes.flatMap((volume) => (at(volume, 'hostDisk', 'shared') === true ? [] : textAt(volume, 'hostDisk', 'path') || [])),
     references: {
       secrets: named([...volumes, ...listAt(spec, 'accessCredentials')], SECRET_FIELDS),
       configMaps: named(volumes, CONFIG_MAP_FIELDS),
@@ -109,6 +113,8 @@ export const templateSpec = (vm: unknown, compatibleSchedulers?: readonly string
 export function isPredictable(running: GuestSpec, next: GuestSpec): boolean {
   const hasMemory = next.memory.requested + next.memory.guest > 0
   if (next.hasPendingChanges === true && !hasMemory) return false
+  // A network definition can require a device of the node.
+  if (next.references.networks.some((network) => !running.references.networks.includes(network))) return false
   const isDefault = (field: string, value: string): boolean => !(field in running.demands) && ['1', 'host-model', 'amd64'].includes(value)
   return Object.entries(next.demands).every(([field, value]) => running.demands[field] === value || isDefault(field, value))
 }

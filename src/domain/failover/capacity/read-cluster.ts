@@ -14,7 +14,7 @@ import { skipReason } from '../plan/classify.ts'
 import { additionsOf, type GuestSpec, guestSpec, isPredictable, type Launcher, nextConstraints, templateSpec } from './next-start.ts'
 
 /** What a VM needs at its next start, besides a place for its launcher. */
-export interface NextStart extends Pick<GuestSpec, 'references'> {
+export interface NextStart extends Pick<GuestSpec, 'references' | 'hostDisks'> {
   readonly isPredictable: boolean
   /** The claims of its disks and of its TPM and EFI state. */
   readonly claims: readonly string[]
@@ -91,6 +91,7 @@ const sharedSpec = (spec: GuestSpec, share: Share): GuestSpec => ({
   rules: share(spec.rules),
   demands: share(spec.demands),
   references: share(spec.references),
+  hostDisks: share(spec.hostDisks),
 })
 
 /** All maps are by `namespace/name`. */
@@ -147,6 +148,7 @@ function withNextStarts(pods: readonly SeenPod[], related: Related): readonly Se
       },
       nextStart: {
         references: next.references,
+        hostDisks: next.hostDisks,
         isPredictable: isPredictable(running, next),
         claims,
         lostClaims: before.filter((claim) => !after.includes(claim)),
