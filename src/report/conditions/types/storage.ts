@@ -20,7 +20,7 @@ const untilArmed = ({ state, storage }: AgentFacts, missingOn: (volume: Volume) 
 const whyResyncOptionIsUnknown = ({ storage: { version = '', volumes } }: AgentFacts): string | false =>
   !/^(8|9\.[0-2])\./.test(version) &&
   volumes.some(({ hidesResyncOption }) => hidesResyncOption) &&
-  'drbdsetup cannot show resync-without-replication; roomfence check --pre reads it from LINSTOR'
+  "resync-without-replication cannot be read with the image's drbdsetup; roomfence check --pre reads it from LINSTOR"
 
 export const storageConditions: readonly ConditionType[] = [
   {
