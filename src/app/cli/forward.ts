@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { constants } from 'node:os'
 import type { Command } from 'commander'
-import { DEFAULT_CONFIG, PLUGIN } from './options.ts'
+import { DEFAULT_CONFIG, ON_ONE_NODE, PLUGIN } from './options.ts'
 
 export type Route = 'local' | 'any-agent' | 'named-agent'
 
@@ -12,8 +12,6 @@ const KUBECTL_FLAG = /^(?:-n|--namespace|--context|--kubeconfig|--cluster|--user
 const WITHOUT_AGENT = ['agent', 'boot-guard-install', 'init', 'witness', 'evacuate']
 /** The plugin sends exactly these back to this program. If the two disagreed, they would call each other forever. */
 const LOCAL_FORMS = /^check.* --(?:pre|file)|^rebalance.* --apply|^(?:ui|explain).* --published|^ui.* --any-agent/s
-/** These act on the node that is asked, or in favor of its room. */
-const ON_ONE_NODE = ['use-replica', 'use-datastore', 'release-datastore', 'end-release-datastore', 'confirm-dead', 'watchdog-test']
 
 function withoutKubectlFlags(words: readonly string[]): readonly string[] {
   const [word, ...rest] = words

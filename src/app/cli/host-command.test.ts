@@ -56,3 +56,10 @@ test('check-reboot --wait continues after a restart of the agent has killed it, 
   expect([status, stdout]).toEqual([1, expect.stringMatching(/check-reboot b1 --wait 600 --wait=5\d\d --config/)])
   expect(spawnSync(file, ['check-reboot', 'b1']).signal).toBe('SIGKILL')
 })
+
+test('on a workstation, advice for one node asks for its name', () => {
+  const unchanged = 'roomfence unfence --room b; kubectl roomfence confirm-dead; ROOMFENCE_NODE=a1 roomfence use-replica --all'
+  expect(asTyped(`${unchanged}; roomfence confirm-dead --room b`, '')).toBe(
+    `${unchanged}; ROOMFENCE_NODE=NODE roomfence confirm-dead --room b`,
+  )
+})

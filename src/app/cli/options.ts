@@ -79,6 +79,9 @@ export const GROUPS: Readonly<Record<string, readonly string[]>> = {
   'Internal, run by the chart and by systemd:': ['agent', 'boot-guard', 'boot-guard-install', 'create-key'],
 }
 
+/** These act on the node that is asked, or in favor of its room. */
+export const ON_ONE_NODE = ['use-replica', 'use-datastore', 'release-datastore', 'end-release-datastore', 'confirm-dead', 'watchdog-test']
+
 /** Call it after all commands have been added. Commander lists groups and commands in the order of `program.commands`. */
 export function groupCommands(program: Command): void {
   const groups = Object.entries(GROUPS)

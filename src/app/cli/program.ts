@@ -168,7 +168,7 @@ reading('record', 'print the inputs that led to a fence, for roomfence replay')
   .action(async (fence: string, { config }: AnswerOptions) => {
     const { readAndPrint } = await import('./read-agent.ts')
     // A recording is data, so no advice in it may be rewritten.
-    delete process.env['ROOMFENCE_COMMAND']
+    process.env['ROOMFENCE_COMMAND'] = 'roomfence'
     const textOf = ({ text }: { readonly text: string }): string => text
     process.exit(await readAndPrint({ config, output: 'text' }, `/record/${encodeURIComponent(fence)}`, textOf))
   })

@@ -54,8 +54,7 @@ export async function drillForReal({ config, room, by = '' }: RealDrill): Promis
     if (await isOther(answers, room)) return refuse('that is not its name')
     // A node or replica may have failed during the prompt.
     if (!isSafe(await plan())) return refuse('meanwhile the other rooms could not continue alone')
-    const others = workloadsOf(first) - expectedVms(first).length
-    const stopped = `${plural(first.vms.length, 'VM', 'VMs')} and ${plural(Math.max(0, others), 'other pod', 'other pods')}`
+    const stopped = `${plural(first.vms.length, 'VM', 'VMs')} and ${plural(otherPodsOf(first), 'other pod', 'other pods')}`
     const known = first.measured
       ? `up to ${first.measured.toSeconds} s of downtime, as in ${first.measured.incident}`
       : 'a minute or more of downtime'
@@ -76,7 +75,8 @@ const isSafe = (drill: Drill): boolean =>
     vms: drill.vms.filter(({ reason }) => reason?.code !== 'Room'),
   }) === 0
 
-const workloadsOf = ({ moves }: Drill): number => moves.reduce((sum, { workloads }) => sum + workloads.length, 0)
+const otherPodsOf = ({ moves }: Drill): number =>
+  moves.flatMap(({ stage, workloads }) => (stage.startsWith('VM wave') ? [] : workloads)).length
 
 async function isOther(answers: AsyncIterator<string>, expected: string): Promise<boolean> {
   const next = await answers.next()

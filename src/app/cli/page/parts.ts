@@ -152,7 +152,11 @@ export function partsOf(overview: Overview, source: string): PageParts {
 /** When there is no current overview. The old picture is removed, so that it cannot pass for the present. */
 export const unanswered = (reason: string): Partial<PageParts> => ({
   title: 'Unknown: roomfence',
-  answer: banner(QUESTION, ANSWERS.unknown, html`<p class="lead">${reason}</p><p>Open this page on another node.</p>`).text,
+  answer: banner(
+    QUESTION,
+    ANSWERS.unknown,
+    html`<p class="lead">${reason}</p><p>If this lasts, run <code>/var/lib/roomfence/roomfence status</code> on a node that is up.</p>`,
+  ).text,
   site: '',
   later: '',
   vms: '',

@@ -7,13 +7,14 @@ import { isIPv6 } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { agentDirectory } from '../../../domain/config/last-valid.ts'
 import { listenOn } from '../../../lib/http/listen.ts'
-import { messageOf } from '../../../lib/problem.ts'
+import { type Advice, messageOf } from '../../../lib/problem.ts'
 import { Poll } from '../../../lib/time/poll.ts'
 import { createAuthority } from '../../../lib/tls.ts'
 import { timeText } from '../../../report/conditions/vm-lines.ts'
 import { reportDocument } from '../explain.ts'
 import { printLine } from '../terminal.ts'
 import { type PublishedOptions, viewerOf } from '../published.ts'
+import { asTyped } from '../terminal.ts'
 import { AnyAgent, kubectlPorts } from './any-agent.ts'
 import { documentOf, POLICY } from './document.ts'
 import { html } from './elements.ts'
@@ -149,7 +150,11 @@ function whenLeft(end: () => void): void {
 }
 
 function liveParts({ overview, at, isPublished, notice }: Reading): Readonly<Record<string, string>> {
-  const parts = partsOf(overview, `${isPublished ? 'published at ' : ''}${timeText(at)}`)
+  const typed = (advice: readonly Advice[]): readonly Advice[] => advice.map((one) => ({ ...one, next: asTyped(one.next) }))
+  const parts = partsOf(
+    { ...overview, steps: typed(overview.steps), later: typed(overview.later) },
+    `${isPublished ? 'published at ' : ''}${timeText(at)}`,
+  )
   const { cluster = '' } = overview
   return {
     ...parts,
