@@ -176,6 +176,11 @@ const WARNINGS = {
       `${vm} would return without ${claims.join(', ')}, which only its instance has`,
       'add the disk to the template of the VirtualMachine',
     ),
+  VmRevived: (vms: Names) =>
+    say(
+      `${firstNames(vms)} is off since it was killed with its node, and the failover would start it too`,
+      'start it now if it should run; otherwise stop it with virtctl stop',
+    ),
   DrbdDriverUnlisted: ([driver]: Names) =>
     say(
       `the volumes of ${driver} are DRBD resources, but a failover neither relies on their freeze mode nor checks them for the newest data`,

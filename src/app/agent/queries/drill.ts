@@ -81,6 +81,7 @@ export async function drill(room: string, options: DrillOptions): Promise<Drill>
     uncheckedReferences(survey, lost),
     known.state.brakes.isDryRun && problem('WatchdogsNotChecked', [known.state.self.node]),
     prediction.vms.map((vm) => vm.lostClaims && problem('DiskNotInTemplate', [fullName(vm)], vm.lostClaims)),
+    prediction.revived.length > 0 && problem('VmRevived', prediction.revived),
     isAnnotated && capacity.unplaced.length > 0 && problem('PriorityAnnotation'),
   ])
   const loss = assessRoomLoss(room, problems, known)

@@ -53,6 +53,8 @@ export interface Forecast {
   readonly operator: OperatorNeed | undefined
   /** The pods of the VMs that stay off, as `namespace/name`, and the DRBD resources that only they use. They spoil nothing. */
   readonly idle: { readonly pods: readonly string[]; readonly resources: readonly string[] }
+  /** The VMs that an earlier loss killed, and that nothing has started since. The failover cannot tell them from its own, and starts them. */
+  readonly revived: readonly string[]
   /** The CSI drivers that serve DRBD resources, and are missing from `failover.drbdDrivers`. */
   readonly unlistedDrivers: readonly string[]
 }
@@ -107,11 +109,11 @@ export function forecast(input: ForecastInput): Forecast {
       one.classified.podClass === 'launcher' && one.classified.vmi ? [[one.classified.vmi.uid, one] as const] : [],
     ),
   )
-  const vms = plan.status.workloads.flatMap((record) => {
+  const recorded = plan.status.workloads.flatMap((record) => {
     const verdict = launchers.get(record.uid)
-    // The record takes a killed instance for one that the fence has killed. Here it has been down since before.
-    return verdict && !isFinal(verdict.classified.vmi?.phase ?? '') ? [{ record, verdict, stop: stopOf(record, verdict, input) }] : []
+    return verdict ? [{ record, verdict, stop: stopOf(record, verdict, input), isDown: isFinal(verdict.classified.vmi?.phase ?? '') }] : []
   })
+  const vms = recorded.filter(({ isDown }) => !isDown)
   const stopped = new Set(vms.flatMap(({ verdict, stop }) => (stop ? [verdict.pod.uid] : [])))
   const offUids = new Set(vms.flatMap(({ record, stop }) => (stop?.state === 'off' ? [record.uid] : [])))
   const isOff = ({ classified }: PodVerdict): boolean => offUids.has(classified.vmi?.uid ?? '')
@@ -156,6 +158,7 @@ export function forecast(input: ForecastInput): Forecast {
       .filter(({ workloads }) => workloads.length > 0),
     operator: plan.status.operator.next === '' || (held.length > 0 && held.every(isOff)) ? undefined : plan.status.operator,
     idle,
+    revived: recorded.flatMap(({ record, stop, isDown }) => (isDown && !stop && record.runStrategy === 'Manual' ? [fullName(record)] : [])),
     unlistedDrivers: [
       ...new Set([...input.snapshot.volumes.values()].flatMap((volume) => (isUnlisted(volume, input) ? [volume.driver] : []))),
     ],

@@ -181,10 +181,11 @@ test.each([
   ])
 })
 
-test('a VM that was killed earlier, and never restarted, is not part of the forecast', async () => {
+test('a VM that was killed earlier, and never restarted, has no verdict, and the drill says that it would start', async () => {
   const status = { phase: 'Failed', containerStatuses: [{ name: 'compute', state: { terminated: { exitCode: 137 } } }] }
   const killed = vmOf('db', { vm: { runStrategy: 'Manual' }, status: { phase: 'Failed' } })
-  expect((await drillOf(killed.map((one) => (one.kind === 'Pod' ? { ...one, status } : one)))).vms).toEqual([])
+  const drill = await drillOf(killed.map((one) => (one.kind === 'Pod' ? { ...one, status } : one)))
+  expect(drill).toMatchObject({ vms: [], warnings: [{ code: 'VmRevived', name: 'vms/db' }] })
 })
 
 test.each([
