@@ -5,6 +5,9 @@ import { type SiteFacts, siteNodes, frozenOn, instanceJudge } from './site.ts'
 
 const MAX_STALLS = 2_000
 
+/** Two stalls with a shorter gap are one. A new epoch voids the reports, so a frozen VM can seem to run for a moment. */
+const MAX_GAP_MS = 2_000
+
 /** DRBD's default timeouts notice a lost peer within this time. */
 const MAX_UNNOTICED_MS = 15_000
 
@@ -40,8 +43,8 @@ export function followStalls(before: readonly Stall[], facts: SiteFacts, wallMs:
     const fromMs = state === 'frozen' ? frozenSinceMs : wallMs
     const index = lastOf.get(key) ?? -1
     const last = extended[index]
-    // A stall that begins before the last one ended is the same one.
-    if (last && (last.isOpen || Date.parse(last.from) + 1_000 * last.seconds >= fromMs)) extended[index] = { ...last, isOpen: true }
+    if (last && (last.isOpen || Date.parse(last.from) + 1_000 * last.seconds + MAX_GAP_MS >= fromMs))
+      extended[index] = { ...last, isOpen: true }
     else {
       const { namespace, name, nodeName: node } = instance
       extended.push({ namespace, name, node, state, from: new Date(fromMs).toISOString(), seconds: 0, isOpen: true })
