@@ -253,4 +253,6 @@ function showStorage(metrics: Metrics, { volumes, alarms, cut }: StorageStatus):
   for (const { kind, peer } of alarms)
     if (kind === 'path-cut') metrics.storagePathCut.inc({ peer, maintenance: cut?.maintenance ?? '' })
     else metrics.replicasSkipped.inc({ peer })
+  // Prometheus sees no increase in the first value of a series.
+  for (const copy of ['marked', 'full']) metrics.replicaRepairs.inc({ copy }, 0)
 }
