@@ -50,7 +50,13 @@ test('the text names the dry run once and answers as if armed, while the JSON st
   expect(text.match(/dry run/gi)).toHaveLength(1)
   expect(text).toMatch(/May room a be lost now\? NO\. If armed: Yes\.\nMay room b be lost now\? NO\. If armed: Yes\.[^]*: 1 protected/)
   expect([status.roomLosses.map(({ verdict }) => verdict), status.protection?.rooms[0]?.counts.unprotected]).toEqual([['no', 'no'], 1])
-  expect(partsOf(status.overview, '').answer).toMatch(/answer warn.*Running, but not protected/)
+  const parts = partsOf(status.overview, '')
+  expect(parts.answer).toMatch(/answer warn.*Running, but not protected/)
+  expect(
+    Object.values(parts)
+      .join()
+      .match(/dry(?: |<\/span> <span>)run/gi),
+  ).toHaveLength(1)
 })
 
 test.each([

@@ -177,6 +177,7 @@ function setupOptions(chosen: DemoScenario, command: DemoCommand, directory: str
     isIPv6: command.ipv6 === true,
     rejoinAfterMs: chosen.rejoinAfterMs,
     hasVersionBefore: chosen.hasVersionBefore,
+    isDryRun: chosen.isDryRun,
     hasShortRareTimers: chosen.hasShortRareTimers,
     hasDiskless: chosen.hasDiskless,
     isDirect: chosen.isDirect,

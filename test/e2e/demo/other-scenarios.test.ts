@@ -5,18 +5,13 @@ import { adminErrors } from '../../../src/testbed/demo/run/admin-errors.ts'
 import { featuredScenarios } from '../../../src/testbed/demo/run/find-scenario.ts'
 import { runScenario } from './run-scenario.ts'
 
-const elsewhere = new Set(['room-power', 'room-shut-down', 'dry-run'])
+const elsewhere = new Set(['room-power', 'room-shut-down'])
 
 describe('the demo, with the real agents as processes', { tags: 'extended' }, () => {
   for (const scenario of [...featuredScenarios().keys()].filter((name) => !elsewhere.has(name)))
     test(`passes ${scenario}`, async () => {
       expect((await runScenario({ scenario, small: true })).wrongs).toEqual([])
     })
-
-  // It restarts every agent twice, and includes a whole drill.
-  test('passes dry-run', { timeout: 480_000 }, async () => {
-    expect((await runScenario({ scenario: 'dry-run', small: true })).wrongs).toEqual([])
-  })
 
   for (const scenario of Object.keys(adminErrors))
     test(`passes ${scenario} without freeze mode`, async () => {

@@ -149,6 +149,7 @@ async function configurationOf(node: PlacedNode, nodes: readonly PlacedNode[], l
   const { controlPlane = 'outside' } = options
   return {
     node: name,
+    ...(options.isDryRun === true && { isDryRun: true }),
     cluster: { namespace, kubeconfig, controlPlane: { etcd: [controlPlane], apiServers: [controlPlane] } },
     paths: PATHS.map((path) => ({ name: path, listenHost: host, listenPort: listening.get(name)?.get(path)?.port })),
     ...(options.isDirect ? {} : { peerAddresses: await linksToPeers(node, nodes, listening, network) }),

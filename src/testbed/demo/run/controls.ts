@@ -45,6 +45,8 @@ export interface Scenario {
   readonly minVms?: number
   /** The agents start as an older version that supports only format 1. */
   readonly hasVersionBefore?: boolean
+  /** The agents start in dry run. */
+  readonly isDryRun?: boolean
   /** True by default. */
   readonly hasFreezeMode?: boolean
   readonly layout?: 'linstor' | 'pairs'

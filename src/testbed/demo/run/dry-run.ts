@@ -3,7 +3,7 @@ import { monotonicMs } from '../../stand-ins/storage/replica.ts'
 import { changeSection } from './agent-configurations.ts'
 import { type Controls, expectedVms, returningVms, runCommand, type Scenario } from './controls.ts'
 import { A, allWrite, B, everyNode, nodesIn, RECOVERY_TIMEOUT_MS } from './outcomes.ts'
-import { drillRoomB } from './planned-work.ts'
+import { passDrill } from './planned-work.ts'
 import { stretch } from './setup-options.ts'
 
 /** The time until a DaemonSet replaces a pod. */
@@ -42,8 +42,7 @@ async function expectOutput(controls: Controls, words: readonly string[], wanted
 async function rehearse(controls: Controls): Promise<void> {
   const [node = ''] = nodesIn(controls, A)
   const epoch = controls.epoch()
-  await setDryRun(controls, true)
-  await expectOutput(controls, ['status'], /May room-b be lost now\? NO\. If armed: Yes\.[^]* \d+ protected/, /has no watchdog/)
+  await expectOutput(controls, ['status'], /(?:May room-[ab] be lost now\? NO\. If armed: Yes\.\n){2}[^]* \d+ protected/, /has no watchdog/)
   await expectOutput(controls, ['check'], /See "6\. Arm"/)
   await controls.rejected(node, ['drill', B, '--for-real'], 'in dry run')
   await controls.powerOff(B)
@@ -58,11 +57,12 @@ async function rehearse(controls: Controls): Promise<void> {
   await allWrite(controls, returningVms(controls, new Set(expectedVms(controls))).filter(isAlways(controls)), RECOVERY_TIMEOUT_MS)
   // The closing timeline must not take the drill's fence for that of this loss.
   controls.moments.delete('power loss')
+  if (controls.epoch() !== epoch) controls.wrong('the loss in dry run took an epoch')
   await setDryRun(controls, false)
   await expectOutput(controls, ['explain'], /room-b was lost in dry run[^]*restart ordered after/)
-  if (controls.epoch() !== epoch) controls.wrong('the loss in dry run took an epoch')
-  await expectOutput(controls, ['status'], /May room-b be lost now\? Yes\./)
-  await drillRoomB(controls)
+  await expectOutput(controls, ['status'], /May room-a be lost now\? Yes\.\nMay room-b be lost now\? Yes\./)
+  if (controls.demo.store.list('fences').length > 0) controls.wrong('arming executed the loss in dry run')
+  await passDrill(controls)
 }
 
 /** Without a fence, KubeVirt restarts only these by itself. */
@@ -73,6 +73,7 @@ const isAlways =
 
 export const dryRun: Scenario = {
   description: 'room B loses its power in dry run, and nothing restarts; it returns, the site is armed, and a drill passes',
+  isDryRun: true,
   hasFreezeMode: false,
   run: rehearse,
 }

@@ -118,8 +118,8 @@ export const plannedMaintenance: Scenario = {
 }
 
 /** A drill: a room consents to its fence. */
-export async function drillRoomB(controls: Controls): Promise<void> {
-  removeAffinities(controls)
+/** Ends when room B has returned. @returns the VMs that ran there */
+export async function passDrill(controls: Controls): Promise<ReadonlySet<string>> {
   const running = controls.writing()
   const nodes = nodesIn(controls, B)
   const [asked = ''] = nodesIn(controls, A)
@@ -134,6 +134,13 @@ export async function drillRoomB(controls: Controls): Promise<void> {
   finishChecks()
   const report = (await runCommand(controls.demo, asked, ['explain', '--html'])).lines.join()
   if (!/<h1>PASSED<.*a drill by ada/.test(report)) controls.wrong('the report lacks the result of the drill, or its operator')
+  return lost
+}
+
+async function drillRoomB(controls: Controls): Promise<void> {
+  removeAffinities(controls)
+  const nodes = nodesIn(controls, B)
+  const lost = await passDrill(controls)
   await rebalance(controls)
   const atHome = (): boolean => returningVms(controls, lost).every((vm) => vmsOn(controls, new Set(nodes)).has(vm))
   await controls.until('the VMs of room B to write there again', atHome, RECOVERY_TIMEOUT_MS)

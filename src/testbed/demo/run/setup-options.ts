@@ -18,6 +18,7 @@ export interface SetupOptions {
   readonly resyncMs?: number
   /** See `Scenario`. */
   readonly hasVersionBefore?: boolean | undefined
+  readonly isDryRun?: boolean | undefined
   /** The room of the control plane, as the agents' configurations state it. The embedded API server really runs in neither room. */
   readonly controlPlane?: string
   readonly hasDiskless?: boolean | undefined

@@ -110,7 +110,8 @@ export async function startSite<Nodes extends Pick<Rooms, 'nodesOf' | 'stop'>>(
     directory,
     kubeconfig: write(KUBECONFIG, api.kubeconfig(ADMIN_TOKEN)),
     namespace: NAMESPACE,
-    witness: options.hasWitness ? witness : undefined,
+    // An installation adds its witness during the dry run, after the first membership.
+    witness: options.hasWitness && options.isDryRun !== true ? witness : undefined,
     agents: nodes.map(({ name }) => name),
     print,
   })

@@ -57,6 +57,9 @@ async function cutStoragePath(controls: Controls): Promise<void> {
   for (const node of new Set(writers.map((writer) => writer.node)))
     if (!/^roomfence_storage_path_cut_resources\{peer="\w+"[^}]*\} [1-9]/m.test(await metricsOf(controls.demo, node)))
       controls.wrong(`the metric of ${node} does not say that a storage path is cut`)
+  const hasIncident = (): boolean =>
+    [...controls.progress.statuses().values()].every(({ overview }) => overview.outages?.[0]?.cause === 'stall')
+  await controls.until('every agent to report the stall as an incident', hasIncident, RECOVERY_TIMEOUT_MS)
   if (controls.fenced().size > 0) controls.wrong('a node was fenced although everybody is heard')
   controls.show('*** the storage network is whole again')
   controls.demo.network.healAll()

@@ -13,4 +13,4 @@ export function installDrbd(paths: NodePaths, events2: string): void {
 
 /** Call this once the simulated kernel accepts commands. */
 export const showModule = (paths: NodePaths): void =>
-  writeFileSync(paths.procDrbd, 'version: 9.2.19 (api:2/proto:118-124)\nTransports (api:21): tcp (9.2.19)\n')
+  writeFileSync(paths.procDrbd, 'version: 9.2.21 (api:2/proto:118-124)\nTransports (api:21): tcp (9.2.21)\n')
