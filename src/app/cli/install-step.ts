@@ -49,7 +49,8 @@ export function stepWithAgents({ node, room, isDryRun, members, overview, storag
   if (overview.site.witness === 'none')
     return { heading: '5. Set up the witness', action: 'set up a witness, and then add its address in witness.url.' }
   if (isDryRun) return { heading: '6. Arm', action: 'upgrade the Helm release with config.isDryRun=false.' }
-  if (storage.volumes.some(({ hasFreezeMode }) => !hasFreezeMode)) return { heading: '7. Turn on freeze mode', action: RUN_PIRAEUS }
+  if (storage.volumes.some(({ hasFreezeMode, awaitsDisk }) => !hasFreezeMode && !awaitsDisk))
+    return { heading: '7. Turn on freeze mode', action: RUN_PIRAEUS }
   // A real drill leaves the same trace as any other fence of a whole room.
   const rooms = [...Map.groupBy(members, (member) => member.room)]
   const other = rooms.find(([name]) => name !== room)?.[0]

@@ -136,6 +136,8 @@ test('a stall lasts from the first to the last time that the VM is seen frozen',
   const open = followStalls(begun, { ...known, storage: frozen }, 4_000)
   expect(open).toMatchObject([{ name: 'web', state: 'frozen', seconds: 3, isOpen: true }])
   const ended = followStalls(open, known, 7_000)
+  const again = (wallMs: number) => followStalls(ended, { ...known, storage: frozen }, wallMs).length
+  expect([again(8_000), again(10_000)], 'only a short gap is ignored').toEqual([1, 2])
   expect(followStalls(ended, known, 60_000)).toEqual([
     { namespace: 'shop', name: 'web', node: 'a1', state: 'frozen', from: '1970-01-01T00:00:01.000Z', seconds: 6 },
   ])

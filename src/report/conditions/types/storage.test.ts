@@ -29,3 +29,10 @@ test.each([
   const results = checkAll({ ...known, storage: { ...known.storage, version, volumes } })
   expect(results.find(({ id }) => id === 'VolumeNotice')).toMatchObject({ outcome: 'pass', detail })
 })
+
+test('the target of a resync is not told to turn freeze mode on', () => {
+  const { known } = healthy()
+  const target = { ...volume, hasFreezeMode: false, reasons: ['volume 0 is Inconsistent here'], awaitsDisk: true } as const
+  const results = checkAll({ ...known, storage: { ...known.storage, volumes: [target] } })
+  expect(results.find(({ id }) => id === 'FreezeModeMissing')?.findings).toMatchObject([{ next: expect.stringMatching(/^it returns/) }])
+})

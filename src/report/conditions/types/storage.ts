@@ -147,13 +147,7 @@ export const storageConditions: readonly ConditionType[] = [
     check: { group: 'storage', claim: 'every volume here has freeze mode', detail: (known) => costOfWatchdog(known) },
     whyNotChecked: (facts) => withoutVolumes(facts) || untilArmed(facts, ({ reasons }) => reasons),
     alert: 'RoomfenceFreezeModeMissing',
-    findings: ({ state, storage: { volumes } }) =>
-      byText(volumes, ({ reasons }) => (reasons.length === 0 ? [] : [`no freeze mode: ${reasons.join('; ')}`])).map((text) =>
-        // In dry run, nothing would thaw a frozen VM.
-        state.brakes.isDryRun
-          ? info(text, 'turn it on after arming: docs/install.md, "7. Turn on freeze mode"')
-          : warn(text, 'enable it: docs/install.md, "7. Turn on freeze mode"'),
-      ),
+    findings: freezeModeFindings,
   },
   {
     id: 'DrbdPeerOutsideRooms',
@@ -193,6 +187,21 @@ export const storageConditions: readonly ConditionType[] = [
     ],
   },
 ]
+
+function freezeModeFindings({ state, storage }: AgentFacts): Findings {
+  const step = 'docs/install.md, "7. Turn on freeze mode"'
+  const textsOf = (isWaiting: boolean): readonly string[] =>
+    byText(storage.volumes, ({ reasons, awaitsDisk = false }) =>
+      reasons.length > 0 && awaitsDisk === isWaiting ? [`no freeze mode: ${reasons.join('; ')}`] : [],
+    )
+  return [
+    // In dry run, nothing would thaw a frozen VM.
+    textsOf(false).map((text) =>
+      state.brakes.isDryRun ? info(text, `turn it on after arming: ${step}`) : warn(text, `enable it: ${step}`),
+    ),
+    textsOf(true).map((text) => warn(text, 'it returns when the replica is current: roomfence volumes')),
+  ]
+}
 
 /** Names volumes with the same text together. */
 function byText(volumes: readonly Volume[], textsOf: (volume: Volume) => readonly string[]): readonly string[] {
