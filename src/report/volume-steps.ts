@@ -66,11 +66,14 @@ export function stepFor(resource: string, replicas: readonly Replica[]): Advice 
   if (silent.length > 0)
     return { reason: `${listed(silent)} does not report, and is not fenced`, next: 'roomfence status says whether to wait' }
   const reporting = disks.filter(({ verdict, isFenced }) => verdict !== 'unknown' && !isFenced)
-  const cut = reporting.find(({ lostPeers }) => reporting.some(({ node }) => lostPeers.includes(node)))
+  // A diskless writer that still writes may have closed a connection on purpose.
+  const cut = [...reporting, ...frozen.filter(({ isFenced }) => !isFenced)].find(({ lostPeers }) =>
+    reporting.some(({ node }) => lostPeers.includes(node)),
+  )
   if (cut)
     return {
       reason: `${cut.node} has no DRBD connection to ${cut.lostPeers.join(', ')}`,
-      next: `${drbdStatus(resource, cut)}. For Connecting, repair the storage network. For StandAlone: docs/drbd-repairs.md, "A split brain"`,
+      next: `${drbdStatus(resource, cut)}. For Connecting, repair the storage network. For StandAlone: docs/drbd-repairs.md, "A refused connection"`,
     }
   if (having('current').length === 0) return choice(resource, disks)
   if (frozen.length > 0) return { reason: `its writer on ${listed(frozen)} is frozen`, next: 'roomfence status says what it waits for' }

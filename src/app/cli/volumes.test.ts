@@ -111,3 +111,8 @@ test.each([
   const site = volumesOf(factsOf({ a1, ...(peer && { b1: [end('a1', { ...LOST, ...peer })] }) }))
   expect(selected(site, 'pvc-1').volumes[0]?.replicas[0]).toMatchObject({ node: 'a1', verdict: expected })
 })
+
+test('a frozen diskless writer that lacks a connection is sent to its cause', () => {
+  const a2 = writer.map((entry) => ({ ...entry, ...LOST, isFrozen: true }))
+  expect(stepOf({ a1: [end('b1')], b1: [end('a1')], a2 })?.next).toMatch(/^ROOMFENCE_NODE=a2 .* "A refused connection"$/)
+})
