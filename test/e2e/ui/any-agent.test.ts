@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { expect, inject, onTestFinished, test, vi } from 'vitest'
 import { createControls, expectedVms } from '../../../src/testbed/demo/run/controls.ts'
 import { createEndings } from '../../../src/testbed/demo/run/endings.ts'
-import { allWrite, B, loseRoom, nodesIn, safeToUnfence, untilFenced } from '../../../src/testbed/demo/run/outcomes.ts'
+import { allWrite, B, loseRoom, nodesIn, safeToUnfence } from '../../../src/testbed/demo/run/outcomes.ts'
 import { startProgress } from '../../../src/testbed/demo/run/progress.ts'
 import { KUBECONFIG, setUp } from '../../../src/testbed/demo/run/setup.ts'
 import { openBrowser } from '../../support/browser.ts'
@@ -96,8 +96,8 @@ test('the page keeps answering, says that it has moved, and links the report', a
 test('the page follows a slow resync', async () => {
   const { controls, page, shows, keep } = await openSite('a1', { resyncMs: 600_000 })
   const nodes = nodesIn(controls, B)
-  await controls.powerOff(B)
-  await untilFenced(controls, nodes)
+  // Until the VMs have written in room A, the returning replicas would be the sources, and the stand-in opens no target of a resync.
+  await loseRoom(controls, B)
   await controls.powerOn(B)
   await safeToUnfence(controls, nodes)
   controls.unfence(nodes)

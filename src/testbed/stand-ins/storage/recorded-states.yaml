@@ -1,5 +1,6 @@
 # What DRBD 9.2.18 showed after each step of a recording: role, disk, flags, and PEER:connection/role/disk for each peer.
 # `standIn` lists where the stand-in differs, and `because` says why. kernel.replay.test.ts replays the steps.
+# Unlike DRBD, it never opens or writes the target of a resync. A VM there starts only when the resync has ended.
 # `simulator` does the same for the simulator's model, which test/simulation/recordings.test.ts replays.
 - name: cut-primary-writing-freezes
   isFreezeMode: true
