@@ -15,6 +15,7 @@ export interface AgentStatus {
   readonly permitRemainingSeconds: number
   readonly containment: { readonly target: string; readonly isVerified: boolean }
   readonly conditions: readonly { readonly id: string; readonly next: string }[]
+  readonly overview: { readonly outages?: readonly { readonly cause: string }[] }
   readonly coordinator: string | null
   readonly cause: { readonly kind: string } | null
   readonly witness: { readonly seat: { readonly isVoting: boolean } | null }
