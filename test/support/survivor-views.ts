@@ -51,6 +51,7 @@ export const quietView = (resource: Resource, shown: SurvivorView['shown']): Sur
   memory: remembered(resource.connections.map(({ peer }) => peer)),
   lastAcks: new Map(),
   reportedBehindAtMs: new Map(),
+  consentedSinceMs: () => Infinity,
   settled: nobody,
   covered: nobody,
   dependent: nobody,

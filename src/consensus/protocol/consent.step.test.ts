@@ -146,3 +146,15 @@ it('a node agrees to its own fence only after a kill for that epoch', () => {
   const fence = nextEpoch(first, { members, cause, consented: [nodeId('a1')] })
   expect([0, 1].map((killedEpoch) => agreesTo(agent('a1', { durable: { killedEpoch } }).state, fence))).toEqual([false, true])
 })
+
+it('the time of a peer’s first consent lasts until the peer is no longer leaving', () => {
+  const made = agent('a1')
+  const sinceAfter = (statement: Parameters<typeof heartbeat>[2], atMs: number): number | undefined => {
+    made.hear('b1', heartbeat(first, atMs, statement), atMs)
+    return made.state.process.contacts.get(b1)?.consentedSinceMs
+  }
+  expect(sinceAfter({ isLeaving: true, killedEpoch: 0 }, 100)).toBe(Infinity)
+  expect(sinceAfter({ isLeaving: true, killedEpoch: 1 }, 200)).toBe(200)
+  expect(sinceAfter({ isLeaving: true, killedEpoch: 1 }, 300)).toBe(200)
+  expect(sinceAfter({ isLeaving: false, killedEpoch: 1 }, 600)).toBe(Infinity)
+})

@@ -20,6 +20,7 @@ export function contactOf(state: State, node: NodeId): Contact {
     storageAtMs: -Infinity,
     ackedAtMs: -Infinity,
     statement: undefined,
+    consentedSinceMs: Infinity,
     incarnation: undefined,
     copiedAs: undefined,
     epoch: -1,

@@ -30,6 +30,8 @@ export interface Contact {
   /** Last time this node acked it: from then on it may run for a permit's length. */
   ackedAtMs: number
   statement: Statement | undefined
+  /** When it first consented to a fence, if each statement since says that it is leaving. Otherwise Infinity. */
+  consentedSinceMs: number
   incarnation: Incarnation | undefined
   /** The incarnation in which two agents run as this node; undefined: none is known. */
   copiedAs: Incarnation | undefined

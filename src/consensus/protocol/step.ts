@@ -15,6 +15,7 @@ import { declareConflict, learn, noteInstalled, teach } from './learning.ts'
 import { digestOf, isMovable, isSameAddresses, memberOf, type Membership, nodeVoter, type VoterKey, votesOf } from './membership.ts'
 import type { Ack, Doors, Heartbeat, Message, Statement } from './messages.ts'
 import { note, type Outbox, persisted, persistFailed, retryPersist, send } from './outbox.ts'
+import type { Contact } from './process.ts'
 import { addGrant } from './permit.ts'
 import { onPower, onPowerInput, reviewPower } from './power.ts'
 import { addDoors, saveConfirmedDeaths, wantsDoors } from './proof.ts'
@@ -290,8 +291,17 @@ function onCopied(state: State, out: Outbox, node: NodeId, incarnation: Incarnat
   contact.copiedAs = incarnation
   // Its last statement about its watchdog and its kill may have come from the copy.
   contact.statement = undefined
+  contact.consentedSinceMs = Infinity
   contact.unackedSinceMs = Math.min(contact.unackedSinceMs, nowMs)
   note(out, 'copied', `two agents run as ${node}, on one state directory and a copy of it: neither is believed`, [node])
+}
+
+/** Another node's fence ends a consent, but the node runs nothing until it has consented again. */
+function takeStatement({ durable }: State, contact: Contact, statement: Statement, nowMs: number): void {
+  contact.statement = statement
+  if (!statement.isLeaving) contact.consentedSinceMs = Infinity
+  else if (statement.killedEpoch > (durable.membership?.epoch ?? Infinity))
+    contact.consentedSinceMs = Math.min(contact.consentedSinceMs, nowMs)
 }
 
 function onMessage(state: State, out: Outbox, from: NodeId, incarnation: Incarnation, message: Message, nowMs: number): void {
@@ -338,7 +348,7 @@ function onMessage(state: State, out: Outbox, from: NodeId, incarnation: Incarna
     case 'doors':
       return onDoors(state, nodeVoter(from, incarnation), message, nowMs)
     case 'consent':
-      contact.statement = message.statement
+      takeStatement(state, contact, message.statement, nowMs)
       return
     case 'setup':
       contact.setup = message
@@ -355,7 +365,7 @@ function onMessage(state: State, out: Outbox, from: NodeId, incarnation: Incarna
 function onHeartbeat(state: State, out: Outbox, from: NodeId, incarnation: Incarnation, heartbeat: Heartbeat, nowMs: number): void {
   const contact = contactOf(state, from)
   if (mayRunWithoutAgent(contact)) contact.exitEndedAtMs = nowMs
-  contact.statement = heartbeat.statement
+  takeStatement(state, contact, heartbeat.statement, nowMs)
   noteKill(state, from, heartbeat.statement.killedEpoch, nowMs)
   contact.absence = undefined
   contact.epoch = heartbeat.epoch

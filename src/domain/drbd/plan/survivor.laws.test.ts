@@ -102,6 +102,7 @@ describe('in any state, a planner', () => {
           lostAtMs: fc.constantFrom(-Infinity, 0, 50_000),
         })
         .map((change) => remembered(peers, change)),
+      consentedSinceMs: fc.constant((): number => Infinity),
       reportedBehindAtMs: fc.constant(new Map<string, number>()),
       lastAcks: fc.constantFrom(
         new Map() as SurvivorView['lastAcks'],

@@ -299,6 +299,7 @@ function verdictView(facts: PlanFacts, membership: Membership, resource: Resourc
     unlocked: saved.unlocked,
     lastAcks: lastAcks(facts.acked, state, membership),
     reportedBehindAtMs: reportedBehindAtMs(facts.reports, membership, name),
+    consentedSinceMs: (peer) => state.process.contacts.get(peer as NodeId)?.consentedSinceMs ?? Infinity,
   }
 }
 

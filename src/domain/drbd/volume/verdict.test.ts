@@ -131,6 +131,20 @@ describe('the age of a loss without freeze mode', () => {
     expect(lostAt(0, { statedFreezeMode: b1 }).kind).toBe('done')
   })
 
+  test('a peer did not write alone if it consented to its fence before the loss, and reported its replica as behind', () => {
+    const reportedBehindAtMs = new Map([['b1', 590_000]])
+    const since = (atMs: number) => ({ consentedSinceMs: () => atMs })
+    expect(lostAt(560_000, { reportedBehindAtMs, ...since(560_000) }).kind).toBe('done')
+    expect(lostAt(560_000, { reportedBehindAtMs, ...since(560_001) }).kind).toBe('blocked')
+    expect(lostAt(560_000, since(560_000)).kind).toBe('blocked')
+    // Its consent says nothing about a third replica that is away.
+    const third = lostPeer.connections.map((one) => ({ ...one, peer: 'b2', peerNodeId: 2 }))
+    const resource = { ...lostPeer, connections: [...lostPeer.connections, ...third] }
+    expect(
+      lostAt(560_000, { resource, fenced: new Set(['b1', 'b2']), settled: new Set(['b2']), reportedBehindAtMs, ...since(0) }).kind,
+    ).toBe('blocked')
+  })
+
   test('a peer did not write alone if both ends knew it to be Outdated until its last ten seconds', () => {
     const connections = lostPeer.connections.map((one) => ({
       ...one,

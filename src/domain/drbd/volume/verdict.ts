@@ -72,6 +72,8 @@ export interface VerdictView {
   readonly lastAcks: ReadonlyMap<string, { readonly atMs: number; readonly isWhole: boolean }>
   /** When each fenced node's last report arrived, if that showed its replica as Secondary and not UpToDate. */
   readonly reportedBehindAtMs: ReadonlyMap<string, number>
+  /** Since when a peer has kept its workloads killed in order to be fenced, or Infinity. */
+  readonly consentedSinceMs: (peer: string) => number
 }
 
 export const CURRENT: Verdict = { kind: 'current' }
@@ -268,15 +270,18 @@ function doubtWithoutFreezeMode(view: VerdictView, peer: string): Doubt | undefi
  * for long afterwards. DRBD lets nobody write to that replica alone. Both ends must agree, because an operator can force it to be Primary.
  * Even then the last report says nothing about the time before it, and an agent reports the same after a boot. So it counts only for as long
  * as a shutdown takes. Every other absent replica must be behind too, or the peer could have caught up from it and written again.
+ * Without freeze mode, this end may not show that the peer is behind. The peer's consent before the loss then stands in for that.
  */
 function behindUntilMs(view: VerdictView, peer: string): number {
   const { connections } = view.resource
   const absent = connections.filter((one) => one.connectionState !== 'Connected' && !isDisklessPeer(one))
   // DRBD knows nothing of a replica whose connection LINSTOR has deleted.
   const areAllKnown = [...view.memory].every(([other, { isClient }]) => isClient || connections.some((one) => one.peer === other))
-  const isBehind = areAllKnown && absent.some((one) => one.peer === peer) && absent.every(isKnownBehind) && areOthersThere(view)
+  const lostAtMs = view.memory.get(peer)?.lostAtMs ?? -Infinity
+  const hasLeft = (one: Connection): boolean => isKnownBehind(one) || (one.peer === peer && view.consentedSinceMs(peer) <= lostAtMs)
+  const isBehind = areAllKnown && absent.some((one) => one.peer === peer) && absent.every(hasLeft) && areOthersThere(view)
   const reportedAtMs = (isBehind ? view.reportedBehindAtMs.get(peer) : undefined) ?? -Infinity
-  return Math.min(reportedAtMs, (view.memory.get(peer)?.lostAtMs ?? -Infinity) + MAX_SHUTDOWN_MS)
+  return Math.min(reportedAtMs, lostAtMs + MAX_SHUTDOWN_MS)
 }
 
 /** Whether the peer's loss and fence would leave no doubt about its writes. Reports carry this, so that any agent can predict a failover. */
