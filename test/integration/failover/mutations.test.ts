@@ -6,8 +6,9 @@ import { mutations, testFiles } from './mutations.ts'
 
 const root = fileURLToPath(new URL('../../../', import.meta.url))
 
-test('every test with an id has a mutation, and every mutation has a test', () => {
-  expect([...new Set(mutations.map(({ id }) => id))].toSorted()).toEqual([...testFiles().keys()].toSorted())
+test('every mutation has a test', () => {
+  const files = testFiles()
+  expect(mutations.map(({ id }) => id).filter((id) => !files.has(id))).toEqual([])
 })
 
 test('each mutation matches the code once, and changes it', () => {

@@ -1,4 +1,4 @@
-/** For each test with an id, a plausible bug that removes its rule. `mutations.main.ts` expects the test to fail with it. */
+/** Plausible bugs in the code that `npm run test:mutation` does not cover. `mutations.main.ts` expects the test with that id to fail. */
 import { globSync, readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import type { Edit } from '../../support/mutation.ts'
@@ -21,119 +21,8 @@ const inFile = (file: string, edits: Edits): readonly Mutation[] =>
     awaited,
   }))
 
-/** Starts a VM that did not run. No rule comes close to that, so this adds a step. */
-const startingAll = (runStrategy: string): readonly [string, string, string] => [
-  'followVms',
-  '  return { workloads: next, steps, unplaced }\n',
-  `  for (const vm of snapshot.vms.values())
-    if (vm.runStrategy === '${runStrategy}' && ageMs(vm.uid) < 500)
-      steps.push({ kind: 'vm', key: vm.uid, workload: vm as never, action: { kind: 'start' }, why: '' })
-  return { workloads: next, steps, unplaced }\n`,
-]
-
 /** A test whose rule has two guards is listed twice, and both are removed together. */
 export const mutations: readonly Mutation[] = [
-  ...inFile('src/domain/failover/plan/plan.ts', {
-    'transaction-overtaken-by-unfence': [
-      'overtakenNodes',
-      'isUnfencedSince(annotations, committed)',
-      'isUnfencedSince(annotations, { ...committed, epoch: Infinity })',
-      'it waits for the node that it leaves alone',
-    ],
-  }),
-  ...inFile('src/domain/failover/plan/stages.ts', {
-    'order-fenced-on-all-nodes-first': ['fencedTaintSteps', 'untainted.map', 'untainted.slice(0, 1).map'],
-    'order-out-of-service-before-any-delete-there': [
-      'outOfServiceSteps',
-      '{ eligible }: Findings): readonly Step[] => eligible',
-      "{ eligible, verdicts }: Findings): readonly Step[] =>\n  eligible\n    .filter(() => verdicts.every(({ kind }) => kind !== 'ready'))",
-    ],
-    'order-stateful-after-vms-then-the-rest': ['stagesOf', "['control']", "['control', 'stateful']"],
-    'jobs-fail-before-they-go': ['jobSteps', 'hasEnded ? [clear] : [fail, { ...clear, needs: key }]', '[clear]'],
-    'resumed-at-every-write': ['jobSteps', '[clear]', '[]'],
-    'blocked-immune-first': [
-      'stagesOf',
-      'steps: immunitySteps(verdicts.filter(',
-      "steps: verdicts.some(({ kind }) => kind === 'ready') ? [] : immunitySteps(verdicts.filter(",
-      'the Fence says that it is not immune',
-    ],
-    'control-plane-silent-calls': ['stagesOf', 'isBarrier: true', 'isBarrier: false'],
-    'control-plane-forbidden-stops-in-order': ['stagesOf', 'isBarrier: true', 'isBarrier: false'],
-    'kubevirt-hot-plug-comes-along': ['stagesOf', "['control']", "['control', 'hotplug']"],
-    'single-node-room-mates-untouched': ['fencedTaintSteps', 'committed.nodes', '[...snapshot.nodes.keys()]'],
-  }),
-  ...inFile('src/domain/failover/plan/plan.ts', {
-    'order-wave-size-and-readiness-gate': ['vmWaves', 'isStarting ? [] : waves.slice(0, 1)', 'waves.slice(0, 1)'],
-    'order-waves-in-the-cluster': ['vmWaves', 'if (!config.waveReadinessGate) return waves', 'return waves'],
-  }),
-  ...inFile('src/domain/failover/plan/plan.ts', {
-    'kubevirt-manual-idle-stays': startingAll('Manual'),
-    'kubevirt-halted-stays': startingAll('Halted'),
-    'kubevirt-receiver-stays': startingAll('WaitAsReceiver'),
-    'kubevirt-replica-set': ['followVms', 'replacements.get(workload.set)?.shift()', 'replacements.get(workload.set)?.at(0)'],
-  }),
-  ...inFile('src/domain/failover/plan/out-of-service.ts', {
-    'order-out-of-service-node-by-node': [
-      'outOfServiceNodes',
-      '&& !waitingFor.has(node)), waitingFor',
-      '&& waitingFor.size === 0), waitingFor',
-    ],
-    'blocked-without-immunity-keeps-its-node-in-service': [
-      'outOfServiceNodes',
-      'isVulnerable(verdict) && !committed.isDryRun',
-      'committed.id === verdict.reason',
-      'the Fence says that it is not immune',
-    ],
-    'blocked-terminating-keeps-its-node-in-service': [
-      'outOfServiceNodes',
-      'pod.isTerminating',
-      "pod.isTerminating && verdict.kind !== 'blocked'",
-      'the terminating one alone keeps its node',
-    ],
-    'single-node-same-path': [
-      'outOfServiceNodes',
-      'eligible: committed.nodes.filter((node) => snapshot',
-      'eligible: committed.nodes.filter((node) => committed.rooms.length > 0 && snapshot',
-    ],
-  }),
-  ...inFile('src/domain/failover/plan/plan-status.ts', {
-    'transaction-fence-shows-all': ['nodeRecords', "answer.isProved ? answer.proof.kind : (known?.proof ?? '')", "''"],
-    'resumed-knows-what-was': ['nextStatus', "recorded.startedAt === '' ? isoTime : recorded.startedAt", 'isoTime'],
-    'attachments-watched-until-gone': [
-      'stuckThings',
-      '({ isLate }) => isLate',
-      '() => false',
-      'the fence waits for the kept attachment alone',
-    ],
-  }),
-  ...inFile('src/domain/failover/plan/classify.ts', {
-    'order-control-pods-first': ['classOf', "if (config.controlPods.some((selector) => matches(pod, selector))) return 'control'", ''],
-    'kubevirt-control-pods-first': ['classOf', "if (config.controlPods.some((selector) => matches(pod, selector))) return 'control'", ''],
-    'kubevirt-control-label': [
-      'classOf',
-      "pod.owner?.kind === 'VirtualMachineInstance'",
-      "pod.owner?.kind === 'VirtualMachineInstance' && pod.labels['roomfence.io/control'] === undefined",
-    ],
-    'order-vms-by-annotation-and-class': ['priorityOf', 'pod.priority', '0'],
-    'skip-mirror-pods': ['skipReason', "pod.annotations['kubernetes.io/config.mirror'] !== undefined", 'pod.uid === undefined'],
-    'skip-daemonset-pods': ['skipReason', "pod.owner?.kind === 'DaemonSet'", "pod.owner?.kind === 'none'"],
-    'skip-pods-that-tolerate-everything': ['staysByTolerations', 'toleratesEverything(tolerations)', 'tolerations.length === -1'],
-    'skip-pods-that-tolerate-our-taints': [
-      'classifyPods',
-      'isOfLonghorn(pod) || (needed',
-      "isOfLonghorn(pod) || (pod.name === '' && needed",
-      'everything but the kept pod has settled',
-    ],
-    'skip-opted-out-pods': ['classifyPods', '[pod, vmi, vm]', '[vmi, vm]'],
-    'skip-opted-out-vms': ['classifyPods', '[pod, vmi, vm]', '[pod]'],
-    'order-nothing-with-storage-goes-unproved': ['proofNeeded', "pod.owner?.kind === 'StatefulSet'", "pod.owner?.kind === 'none'"],
-    'order-without-storage-no-wait': ['proofNeeded', "kind: 'none'", "kind: 'node', why: 'to be sure'", '1 pods of late-web run in room-a'],
-    'kubevirt-migration-target-lost': [
-      'classOf',
-      "vmi !== undefined && vmi.nodeName !== '' && ![vmi.nodeName, vmi.postCopyNode].includes(pod.nodeName) ? 'migration-target' : 'launcher'",
-      "'launcher'",
-    ],
-  }),
   ...inFile('src/domain/failover/fence/taints.ts', {
     'order-out-of-service-is-no-schedule': ['outOfServiceTaint', "effect: 'NoSchedule'", "effect: 'NoExecute'"],
     'order-foreign-taints-kept': ['withTaint', 'taint !== same', 'taint !== same && isOurs(taint)'],
@@ -228,64 +117,6 @@ export const mutations: readonly Mutation[] = [
   ...inFile('src/lib/kubernetes/watch.ts', {
     'kubevirt-not-installed': ['Informer.keepCurrent', "if (ending === 'absent') this.#onListed([])", '', 'the fence ends'],
   }),
-  ...inFile('src/domain/failover/plan/pod-verdict.ts', {
-    'finalizers-of-others-stay': [
-      'decideWithProof',
-      "other finalizers keep it: ${pod.finalizers.join(', ')}`",
-      'other finalizers keep it`',
-    ],
-    'blocked-goes-on-when-fresh': [
-      'decideWithProof',
-      'reason !== undefined',
-      'reason !== undefined || pod.isTerminating',
-      'unlucky run in room-a',
-    ],
-  }),
-  ...inFile('src/domain/failover/plan/vm.ts', {
-    'kubevirt-always': [
-      'byRunStrategy',
-      "case 'Always': return byController(record, vm, config)",
-      "case 'Always': return fate('Starting', 'started', { kind: 'start' })",
-    ],
-    'kubevirt-once-restarted-by-policy': ['byRunStrategy', "config.onceVms === 'restart'", "config.onceVms === 'leave'"],
-    'kubevirt-rerun-on-failure': [
-      'byRunStrategy',
-      'vmi === undefined && !isStartAsked && clearedForMs >= config.startSafetyNetMs',
-      '!record.startAsked',
-    ],
-    'kubevirt-once-left': ['byRunStrategy', "config.onceVms === 'restart'", "config.onceVms === 'leave'"],
-    'kubevirt-followed-until-running': ['advanceVm', "running?.nodeName ?? ''", "running ? record.node : ''"],
-    'resumed-does-nothing-twice': [
-      'judgeVm',
-      'const hasFailed =',
-      "if (successor) return fate('Starting', 'another one', { kind: 'delete-vmi', uid: successor.uid })\n  const hasFailed =",
-    ],
-    'kubevirt-start-backoff-skipped': ['byController', 'config.skipStartBackoff && backoff.count <= 1', 'backoff.count < 1'],
-    'kubevirt-start-backoff-manual': ['byRunStrategy', 'isFinal(record.phaseBefore)', "record.phaseBefore !== 'Running'"],
-    'kubevirt-once-restarted': ['byRunStrategy', "config.onceVms === 'restart'", "config.onceVms === 'restart' && record.startAsked"],
-    'kubevirt-stopped-meanwhile-stays': ['byRunStrategy', "['RerunOnFailure', 'Manual']", "['RerunOnFailure']"],
-    'kubevirt-bare-instance-reported': ['restartVm', "fate('NoVirtualMachine'", "fate('Stopped'"],
-    'kubevirt-each-ends-with-a-reason': ['advanceVm', 'reason: next.message', "reason: ''"],
-    'kubevirt-away-and-back': [
-      'byRunStrategy',
-      "fate('Starting', 'Manual, and it was running: started', { kind: 'start' })",
-      "fate('RunStrategy', 'Manual')",
-    ],
-  }),
-  ...inFile('src/domain/failover/plan/record.ts', {
-    'kubevirt-pool': ['kindOf', "owner?.kind === 'VirtualMachine'", "owner?.kind === 'none'"],
-  }),
-  ...inFile('src/domain/failover/plan/leases.ts', {
-    'transaction-idempotent': ['leaseReleases', 'if (lease.released) continue', ''],
-    'kubevirt-leases-need-the-proof': ['leaseReleases', 'isOff(proofs.node(lease.node as NodeId))', 'true'],
-    'kubevirt-leader-leases-released': ['leasesOfNodes', "[holder, host, host.split('.')[0] ?? '']", '[holder]'],
-    'kubevirt-virt-controller-lost': [
-      'leasesOfNodes',
-      'nodeByName.set(`${pod.namespace}/${pod.name}`, pod.nodeName)',
-      '',
-      'the fence ends',
-    ],
-  }),
   ...inFile('src/domain/failover/executor/failover.ts', {
     'control-plane-forbidden-immunity': ['Failover.onStepFailed', '!isTransient(error)', 'isTransient(error)'],
     'transaction-written-before-acting': ['Failover.record', 'isBehind && isPressing', 'isBehind && plan.stages.length === 0'],
@@ -332,9 +163,6 @@ export const mutations: readonly Mutation[] = [
       "const predictions = []\n    await this.#env.client.patchMerge('/api/v1/nodes/' + survey.nodes[0]?.name, { metadata: { annotations: { 'roomfence.io/counted': 'yes' } } })",
     ],
   }),
-  ...inFile('src/domain/failover/plan/plan-status.ts', {
-    'unplaced-in-the-scheduler-s-words': ['unplacedWorkloads', 'reason: pod.unschedulable', "reason: 'no node takes it'"],
-  }),
   ...inFile('src/domain/failover/executor/step-events.ts', {
     'unplaced-is-reported': [
       'StepEvents.reportPods',
@@ -346,9 +174,6 @@ export const mutations: readonly Mutation[] = [
       "this.#progress({ kind: 'volume-attachment-stuck', volumeAttachment: name, node, reason })",
       '',
     ],
-  }),
-  ...inFile('src/domain/failover/plan/attachments.ts', {
-    'access-modes-distinguished': ['followAttachments', 'isSingleNode(accessModes)', 'true'],
   }),
   ...inFile('src/domain/storage/linstor.ts', {
     'linstor-waits-for-device': ['', 'ofIt.some(isReported)', 'ofIt.length > 0'],

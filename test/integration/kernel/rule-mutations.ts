@@ -1,4 +1,4 @@
-/** Rules that the simulator's mutations do not cover, each with the unit test that must fail without it. */
+/** Rules that neither the simulator's mutations nor `npm run test:mutation` cover, each with the unit test that must fail without it. */
 import { edit } from '../../support/mutation.ts'
 
 const caughtBy = (test: string, file: string, changes: Readonly<Record<string, string>>) =>
@@ -6,7 +6,6 @@ const caughtBy = (test: string, file: string, changes: Readonly<Record<string, s
 
 const REAL = 'test/integration/kernel/real-volumes'
 const DATASTORE = 'src/domain/datastore/takeover'
-const HELD = 'src/domain/failover/plan/held-mounts'
 const NEXT_STEP = 'src/domain/drbd/plan/next-step'
 const SELF_RESET = 'src/consensus/protocol/self-reset'
 
@@ -92,45 +91,9 @@ export const ruleMutations = [
   ...caughtBy('test/integration/agent/reinstallation', 'app/agent/lifecycle.ts', { 'isLeft ? SAVE_TIMEOUT_MS : 0': '0' }),
   ...caughtBy('src/app/agent/guard/own-pods.bound-pods', 'app/agent/guard/own-pods.ts', { '[randomUUID(), null]': '[]' }),
   ...caughtBy('src/app/boot-guard/boot-guard', 'app/boot-guard/boot-guard.ts', { "=== 'ECONNREFUSED'": "!== ''" }),
-  ...caughtBy('src/domain/failover/plan/plan.array', 'domain/failover/plan/out-of-service.ts', {
-    "handle]) : proofs.node(node, 'kernel')": 'handle]) : proofs.node(node)',
-    'withVolumes.push(node)': ';',
-    'snapshot.nodes.get(node)?.hasInTreeVolumes': 'false',
-    'hasRebooted(node, input) || ': '',
-  }),
-  ...caughtBy('src/domain/failover/plan/plan.array', 'domain/failover/plan/attachments.ts', {
-    'node === name': 'false',
-    'hasInTreeVolumes === true': 'uid === ""',
-    "kind === 'ready' || kind === 'stuck')": 'true)',
-  }),
-  ...caughtBy('src/domain/failover/plan/plan.overtaken', 'domain/failover/plan/plan.ts', {
-    'isUnfenced?.(name) === true': 'false',
-    'hasLeft && ': 'false && ',
-    ' && restart.clearedForMs <= config.vmDeadlineMs': '',
-  }),
   ...caughtBy('test/integration/failover/execute.', 'domain/failover/executor/execute.ts', {
     'options.isUnfenced?.(step.pod.nodeName) === true': 'false',
   }),
-  ...caughtBy(HELD, 'domain/failover/plan/held-mounts.ts', {
-    ' || node?.isUnready === true': '',
-    'isReporting(node) || ': '',
-    ' || !isOff(proofs.node(name as NodeId))': '',
-    "phase === 'Pending'": 'false',
-    ' && isReporting(evidence.snapshot.nodes.get(verdict.pod.nodeName))': '',
-    "verdict.proof === 'network' || ": '',
-    "kind !== 'drbd'": 'true',
-  }),
-  ...caughtBy(HELD, 'domain/failover/plan/out-of-service.ts', {
-    ', ...holding.map(({ pod }) => pod.nodeName)': '',
-    ' && !attachment.isTerminating': '',
-  }),
-  ...caughtBy(HELD, 'domain/failover/plan/stages.ts', {
-    'isGraceful: true': '',
-    'sameBootSteps(input, findings)': '[]',
-    'backInServiceSteps(input, findings)': '[]',
-  }),
-  ...caughtBy(HELD, 'domain/failover/plan/plan.ts', { 'ending.has(uid) || ': '' }),
-  ...caughtBy(HELD, 'domain/failover/plan/record.ts', { 'open.isLeftToKubelet': 'false' }),
   ...caughtBy('src/app/agent/guard/guard.test', 'consensus/protocol/running.ts#mayKeepHeldMounts', {
     'state.durable.bootId !== state.self.bootId': 'false',
     'isAcked(state, nowMs)': 'false',
@@ -143,27 +106,12 @@ export const ruleMutations = [
   ...caughtBy('src/domain/failover/executor/execute-step.taint-node', 'domain/failover/executor/execute-step.ts', {
     'bootId !== node.bootId': 'false',
   }),
-  ...caughtBy('src/domain/failover/plan/plan.shutdown', 'domain/failover/plan/vm.ts', {
-    ' && record.phaseBefore !== NODE_SHUTDOWN_PHASE': '',
-  }),
   ...caughtBy('src/app/agent/guard/watchdog', 'app/agent/guard/watchdog.ts#NodeWatchdog', {
     '!device || !mayStateWatchdog(this.#env)': '!device',
   }),
   ...caughtBy('src/domain/drbd/runtime/host', 'domain/drbd/adapter/execute.ts#CommandRunner', { '!isWrongNamespace(refused)': 'true' }),
   ...caughtBy('src/domain/drbd/runtime/storage-status', 'domain/drbd/runtime/storage-status.ts#volumeStatus', {
     "'Primary' || isDiskless(resource)": "'Primary'",
-  }),
-  ...caughtBy(NEXT_STEP, 'domain/drbd/plan/views.ts#isInGrace', {
-    'nowMs - learnedAtMs >= NEW_EPOCH_GRACE_MS': 'true',
-    '!readsFromPeers(resource) ||': '',
-    '!readsFromPeers(resource)': 'true',
-  }),
-  ...caughtBy('src/domain/drbd/plan/views.test', 'domain/drbd/plan/views.ts', {
-    '!resource.connections.some((one) => one.peer === node && !isDisklessPeer(one))': 'true',
-    'isAdmitted && role': 'role',
-    'isWrittenTo(peer) && reportOf(peer) !== undefined': 'isWrittenTo(peer)',
-    ' && !connections.some(isConnectedUpToDate)': '',
-    'peer === other && isPeerSkipped === true': 'false',
   }),
   ...caughtBy('src/domain/storage/linstor.test', 'domain/storage/linstor.ts#AttachReadiness', { "state === 'unnoticed'": 'false' }),
   ...caughtBy('src/domain/drbd/runtime/plans.order.test', 'domain/drbd/runtime/queue.ts#CommandQueue', {
@@ -181,7 +129,6 @@ export const ruleMutations = [
     "&& proof !== ''": '',
     'member.lastFence > spec.epoch &&': '',
   }),
-  ...caughtBy(NEXT_STEP, 'domain/drbd/plan/diskless-peers.ts#planTieBreakerLeaving', { 'leaving.has(one.peer)': 'false' }),
   ...caughtBy('src/report/room-loss/assess.test', 'report/room-loss/assess.ts', {
     'isPeerSkipped || ': '',
     'verdict?.isPeerClient === false': 'false',
@@ -191,54 +138,9 @@ export const ruleMutations = [
     'silent.length > 0': 'false',
   }),
   ...caughtBy('src/app/agent/queries/status.test', 'report/room-loss/assess.ts', { 'lacksCurrentDisk ||': '' }),
-  ...caughtBy('src/domain/drbd/plan/views.test', 'domain/drbd/plan/views.ts#returningPeers', {
-    'isNeeded(peer) ||': '',
-    ' && suspended.fencing': '',
-    ' && mayBeRead(facts, membership, resource, peer as NodeId)': '',
-  }),
-  ...caughtBy(NEXT_STEP, 'domain/drbd/plan/diskless-peers.ts#awaitRemoval', {
-    '? DETACH_MS': '? NEXT_DETACH_STEP_MS',
-    'createdAtMs, lostAtMs)': 'createdAtMs)',
-    'max(createdAtMs, ': 'max(',
-  }),
-  ...caughtBy(NEXT_STEP, 'domain/drbd/plan/survivor.ts#planUnlock', { 'awaitRemoval(connection, view.nowMs) ?? ': '' }),
-  ...caughtBy(NEXT_STEP, 'domain/drbd/plan/diskless-peers.ts#mayBeRemoved', {
-    'isDisklessPeer(connection) &&': '',
-    "connection.peerRole === 'Secondary'": 'true',
-  }),
   ...caughtBy(NEXT_STEP, 'domain/drbd/runtime/volume.ts#Volume', { 'suspended.fencing ||': '' }),
-  ...caughtBy('src/domain/drbd/volume/memory.test', 'domain/drbd/volume/memory.ts#whileAway', {
-    "isTrusted(before) ? 'unconfirmed' : 'none'": "isTrusted(before) ? 'unconfirmed' : before.confirmation",
-    'lossesAtConnect > (before.losses ?? 0) ||': '',
-    'before.losses ?? 0': 'before.losses ?? Infinity',
-  }),
-  ...caughtBy('src/domain/drbd/volume/memory.test', 'domain/drbd/volume/memory.ts#whileConnected', {
-    'known.losses ?? -1': 'known.losses ?? Infinity',
-    '&& isCompared': '',
-  }),
-  ...caughtBy('src/domain/drbd/volume/memory.test', 'domain/drbd/volume/memory.ts#confirmationAfter', {
-    ': known.confirmation': ": 'confirmed'",
-  }),
   ...caughtBy('src/domain/drbd/runtime/host.test', 'domain/drbd/adapter/firewall.ts#Firewall', { 'this.restored.length > 0': 'false' }),
   ...caughtBy('src/domain/drbd/runtime/host.test', 'domain/drbd/runtime/host.ts#DrbdHost', { ', ...this.#notUp': '' }),
-  ...caughtBy('src/domain/drbd/volume/memory.test', 'domain/drbd/volume/memory.ts#noticedByPeer', { 'hasMissedOne || ': '' }),
-  ...caughtBy('src/domain/drbd/volume/saved-volume.test', 'domain/drbd/volume/saved-volume.ts#afterLostWrites', {
-    'hasLostDisk(resource)': 'false',
-  }),
-  ...caughtBy('src/domain/drbd/volume/saved-volume.test', 'domain/drbd/volume/saved-volume.ts#mayTrustReplica', {
-    '&& !isKilling(state)': '',
-  }),
-  ...caughtBy('src/domain/drbd/volume/verdict.test', 'domain/drbd/volume/verdict.ts#behindUntilMs', {
-    '+ MAX_SHUTDOWN_MS': '+ Infinity',
-    'absent.every(isKnownBehind)': 'absent.some(isKnownBehind)',
-  }),
-  ...caughtBy('src/domain/drbd/volume/verdict.test', 'domain/drbd/volume/verdict.ts#doubtWithoutFreezeMode', {
-    'behindUntilMs(view, peer)': '-Infinity',
-  }),
-  ...caughtBy('src/domain/drbd/volume/freeze-statements', 'domain/drbd/volume/freeze-statements.ts#isOfLastConnection', {
-    'isIdentified || ': '',
-    ' && losses === memory.peerLosses': '',
-  }),
   ...caughtBy('src/consensus/protocol/proposer', 'consensus/protocol/proposer.ts#advancePrepare', {
     'askAgain(state, out, now, attempt, nowMs)': 'undefined',
   }),
@@ -269,28 +171,6 @@ export const ruleMutations = [
     ' || end.isDetached === true': '',
     ' && !unused.has(resource)': '',
   }),
-  ...caughtBy('src/domain/drbd/site/storage-cut', 'domain/drbd/site/storage-cut.ts#storageCut', {
-    '!working.has(pairOf(end))': '!end.isConnected',
-    ' || lastReplicas(membership, nodes, reported).length > 0': '',
-    'isReachable, restarts': 'restarts',
-    'restarts, room': 'room',
-    ', room === membership.preferredRoom': '',
-  }),
-  ...caughtBy('src/domain/drbd/site/reports.test', 'domain/drbd/site/reports.ts#peerStatements', {
-    '|| epoch === membership.epoch))': '))',
-    'epoch === membership.epoch': 'true',
-  }),
-  ...caughtBy('src/domain/drbd/site/last-replicas', 'domain/drbd/site/last-replicas.ts', {
-    'kept.delete(resource)': 'kept.has(resource)',
-    'isPrimary && !isFrozen': 'isPrimary',
-    '[...going, ...staying]': '[...going]',
-    '!end.isOwnUpToDate': 'true',
-    '!written.has(resource)': 'true',
-    'verdict?.isPeerClient !== true': 'true',
-    'verdict?.survivesLoss ?? isPrimary': 'isPrimary',
-    '!doubted.has(resource)': 'true',
-    'end.isPrimary ?': 'false ?',
-  }),
   ...caughtBy('src/consensus/protocol/shutdown', 'consensus/protocol/shutdown.ts#awaitedReturns', {
     'isLastVoter || ': '',
     ' || statement?.isLeaving !== false': '',
@@ -303,14 +183,6 @@ export const ruleMutations = [
     'configuration.containment.unmountGraceMs !== undefined': 'false',
     '!this.#pods.areVmsOnDrbd': 'false',
     'hasAsynchronousDatastore(configuration)': 'false',
-  }),
-  ...caughtBy('src/app/agent/guard/long-grace', 'domain/drbd/site/evidence.ts#isSiteInFreezeMode', {
-    'isFenced(connection.peer)': 'false',
-    'written.length > 0 ?': 'false ?',
-    'written : snapshot.resources': 'written : []',
-    'entries.length === 0 ? undefined': 'entries.length === 0 ? true',
-    'entries.some(({ hasFreezeMode }) => hasFreezeMode)': 'true',
-    "snapshot.usermodeHelper?.trim() === 'disabled'": 'true',
   }),
   ...caughtBy('src/domain/containment/pods.test', 'domain/containment/pods.ts', {
     '(await judge(paused)).length === 0': 'true',
@@ -330,10 +202,6 @@ export const ruleMutations = [
   }),
   ...caughtBy(SELF_RESET, 'consensus/protocol/self-reset.ts#SLOW_KILL_MS', { '30_000': '0' }),
   ...caughtBy('src/consensus/protocol/rejoin', 'consensus/protocol/rejoin.ts#returnPolicy', { 'rejoinAfterMs === undefined': 'true' }),
-  ...caughtBy('src/domain/drbd/volume/verdict.test', 'domain/drbd/volume/verdict.ts#behindUntilMs', {
-    'areAllKnown &&': '',
-    'absent.every(isKnownBehind)': 'true',
-  }),
   ...caughtBy('test/integration/contract/witness-dns', 'consensus/witness/last-address.ts#AddressCache', {
     'readAddresses(file).get(host)': 'undefined',
   }),
