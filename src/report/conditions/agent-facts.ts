@@ -12,7 +12,7 @@ import type { Capacity } from '../../domain/scheduling/capacity.ts'
 import type { Finding } from '../check.ts'
 import type { Configured } from '../room-loss/as-armed.ts'
 import { assessRoomLoss, type LossFacts, type RoomLoss, roomsIn } from '../room-loss/assess.ts'
-import type { RoomProblem } from '../room-loss/problems.ts'
+import { type RoomProblem, withSeverity } from '../room-loss/problems.ts'
 import { protectionIn } from '../room-loss/vms.ts'
 
 export interface AgentFacts extends LossFacts {
@@ -99,6 +99,12 @@ export interface ClusterCount {
   /** For the loss of each room: what would move, and what the other rooms have free. */
   readonly spare?: readonly (Pick<Capacity, 'moving' | 'free'> & { readonly room: string })[]
 }
+
+/** The kinds of problem in a count that keep a room from "yes", as `room code`. Most end soon, when the VMs have moved or started. */
+export const countedAgainst = ({ problems }: Pick<ClusterCount, 'problems'>): readonly string[] =>
+  Object.entries(problems).flatMap(([room, all]) =>
+    [...withSeverity('obstacle', all), ...withSeverity('unknown', all)].map(({ code }) => `${room} ${code}`),
+  )
 
 export interface OtherAgent {
   readonly node: string

@@ -6,6 +6,7 @@ import { genesis, type Membership, withStanding } from '../../../consensus/proto
 import type { State } from '../../../consensus/protocol/state.ts'
 import type { KubeClient } from '../../../lib/kubernetes/client.ts'
 import { createMetrics } from '../../../lib/observe/metrics.ts'
+import { countPauseMs } from '../report/report.ts'
 import { CapacityCount } from './capacity-count.ts'
 
 const member = (name: string, of: string) => ({ node: nodeId(name), room: room(of), incarnation: 'i1' as Incarnation, addresses: [] })
@@ -28,7 +29,7 @@ const pods = [
 ]
 
 /** Records the lists of nodes and pods. The cluster has no webhooks. */
-function countOf(more: { readonly membership?: Membership; readonly isFailing?: boolean } = {}) {
+function countOf(more: { readonly membership?: Membership; readonly isFailing?: boolean; pods?: readonly object[] } = {}) {
   let nowMs = 0
   let isMine = true
   const asked: string[] = []
@@ -37,11 +38,12 @@ function countOf(more: { readonly membership?: Membership; readonly isFailing?: 
       if (path.includes('webhookconfigurations')) return { items: [] }
       asked.push(`${path} ${fieldSelector}`.trim())
       if (more.isFailing === true) throw new Error('away')
-      return { items: (path.endsWith('/nodes') ? nodes : pods).map(project), resourceVersion: '1' }
+      return { items: (path.endsWith('/nodes') ? nodes : (more.pods ?? pods)).map(project), resourceVersion: '1' }
     },
   } as unknown as KubeClient
   const metrics = createMetrics()
-  const configuration = { failover: { capacityEveryMs: 300_000 }, cluster: { controlPlane: {} }, datastore: { kind: 'none' } }
+  const controlPlane = { etcd: ['outside'], apiServers: ['outside'] }
+  const configuration = { failover: { capacityEveryMs: 300_000 }, cluster: { controlPlane }, datastore: { kind: 'none' } }
   const state = () => ({ durable: { membership: more.membership ?? start } }) as State
   const env = testEnv({ client, nowMs: () => nowMs, configuration, state, metrics })
   const count = new CapacityCount(env, { isMine: () => isMine, forecast: async () => expect.fail('there is no VM') })
@@ -71,13 +73,35 @@ describe('the capacity count', () => {
   })
 
   test('lists nodes and pods only every five minutes', async () => {
-    const { at, asked } = countOf()
+    const { at, asked } = countOf({ pods: [] })
     await at(0)
     expect(asked).toEqual([])
     for (const nowMs of [10_000, 11_000, 200_000, 309_999]) await at(nowMs)
     expect(asked).toEqual(['/api/v1/nodes', '/api/v1/pods spec.nodeName!=,status.phase!=Succeeded,status.phase!=Failed'])
     await at(310_000)
     expect(asked).toHaveLength(4)
+  })
+
+  test('is repeated soon while it stands against a room, and ever less often if that lasts', async () => {
+    const { at, asked } = countOf()
+    const seconds: number[] = []
+    for (let second = 0; second <= 700; second += 5) {
+      const earlier = asked.length
+      await at(1_000 * second)
+      if (asked.length > earlier) seconds.push(second)
+    }
+    expect(seconds).toEqual([10, 20, 40, 80, 160, 320, 620])
+  })
+
+  test('a problem that has ended leaves the count within ten seconds, and the other agents read it soon', async () => {
+    const cluster = { pods: pods as readonly object[] }
+    const { count, at } = countOf(cluster)
+    await at(0)
+    await at(10_000)
+    expect(countPauseMs(count.result)).toBe(15_000)
+    cluster.pods = []
+    await at(20_000)
+    expect([count.result?.problems, countPauseMs(count.result)]).toEqual([{ 'room-a': [], 'room-b': [] }, 60_000])
   })
 
   test('is repeated at once when the obstacles of the agent end', async () => {

@@ -5,7 +5,7 @@ import { protectionOf } from '../../../domain/failover/outcome/protection.ts'
 import type { Capacity } from '../../../domain/scheduling/capacity.ts'
 import { mustRunOnce } from '../../../lib/kubernetes/pod.ts'
 import { Poll } from '../../../lib/time/poll.ts'
-import type { ClusterCount } from '../../../report/conditions/agent-facts.ts'
+import { type ClusterCount, countedAgainst } from '../../../report/conditions/agent-facts.ts'
 import { clusterProblems, type Prediction, predictLoss, type Survey } from '../../../report/room-loss/survey.ts'
 import { surveyOf } from './drill.ts'
 
@@ -17,6 +17,8 @@ interface CountSources {
 
 /** A new coordinator may have more urgent work first. */
 const FIRST_AFTER_MS = 10_000
+/** A count that finds a new kind of problem is repeated after this time. The pause doubles while that problem lasts. */
+const FIRST_RECOUNT_MS = 10_000
 const NAMED_IN_LOG = 20
 
 export class CapacityCount {
@@ -30,6 +32,7 @@ export class CapacityCount {
   #mineSinceMs: number | undefined
   #epoch: number | undefined
   #hadObstacles = false
+  #recount: { readonly atMs: number; readonly pauseMs: number } | undefined
 
   constructor(env: Env, sources: CountSources) {
     this.#env = env
@@ -57,6 +60,10 @@ export class CapacityCount {
     }
     if (!isMine || !membership) return
     this.#mineSinceMs ??= nowMs()
+    if (this.#recount && nowMs() >= this.#recount.atMs) {
+      this.#recount = { ...this.#recount, atMs: Infinity }
+      this.#poll.makeDue()
+    }
     if (nowMs() - this.#mineSinceMs >= Math.min(FIRST_AFTER_MS, configuration.failover.capacityEveryMs)) this.#poll.runIfDue(membership)
   }
 
@@ -79,6 +86,7 @@ export class CapacityCount {
       predictions.push({ room, ...prediction, problems: clusterProblems(room, lost, survey, prediction) })
     }
     if (!this.#sources.isMine() || membership.epoch !== this.#epoch) return
+    const before = this.result ? countedAgainst(this.result) : []
     this.#forget()
     const members = new Set<string>(membership.members.map(({ node }) => node))
     const unguarded = new Set(survey.pods.filter(mustRunOnce).flatMap(({ nodeName }) => (members.has(nodeName) ? [] : nodeName)))
@@ -89,9 +97,18 @@ export class CapacityCount {
       unguarded: [...unguarded].sort(),
       spare: predictions.map(({ room, capacity: { moving, free } }) => ({ room, moving, free })),
     }
+    this.#planRecount(before, countedAgainst(this.result))
     for (const node of unguarded) metrics.unguarded.set({ node }, 1)
     for (const { room, capacity } of predictions) this.#show(room, capacity)
     metrics.capacityCounts.inc({ outcome: 'ok' })
+  }
+
+  /** A count may catch a VM in the middle of a move, and must not stand against its room for the whole interval. */
+  #planRecount(before: readonly string[], found: readonly string[]): void {
+    const { nowMs, configuration } = this.#env
+    const isNew = found.some((one) => !before.includes(one))
+    const pauseMs = isNew ? FIRST_RECOUNT_MS : 2 * (this.#recount?.pauseMs ?? Infinity)
+    this.#recount = found.length > 0 && pauseMs < configuration.failover.capacityEveryMs ? { atMs: nowMs() + pauseMs, pauseMs } : undefined
   }
 
   /** Sets the gauges, and logs each change of the pods without a place. */

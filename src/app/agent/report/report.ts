@@ -11,6 +11,7 @@ import { CachedRead } from '../../../lib/time/poll.ts'
 import {
   type AgentFacts,
   type ClusterCount,
+  countedAgainst,
   type OtherAgent,
   peersOf,
   roomLosses,
@@ -33,7 +34,7 @@ export interface ReportSources extends Pick<IncidentSources, 'isCoordinator' | '
   readonly counted: () => ClusterCount | undefined
 }
 
-/** How often the coordinator's count is read: for an operator, while it is missing, and otherwise. */
+/** How often the coordinator's count is read: for an operator, while it is missing or stands against a room, and otherwise. */
 const COUNT_FRESH_MS = 2_000
 const COUNT_RETRY_MS = 15_000
 const COUNT_EVERY_MS = 60_000
@@ -44,6 +45,9 @@ const COUNT_WAIT_MS = 400
 const AGENTS_FRESH_MS = 5_000
 const AGENTS_TIMEOUT_MS = 1_000
 const STALLS_EVERY_MS = 500
+
+export const countPauseMs = (count: Pick<ClusterCount, 'problems'> | undefined): number =>
+  count && countedAgainst(count).length === 0 ? COUNT_EVERY_MS : COUNT_RETRY_MS
 
 export class Report {
   readonly #env: Env
@@ -99,7 +103,7 @@ export class Report {
     const { storage } = this.#sources
     if (!state().durable.membership) return
     if (state().process.isApiReachable) this.#instances.review()
-    if (nowMs() - this.#countReadAtMs >= (this.#count() ? COUNT_EVERY_MS : COUNT_RETRY_MS)) void this.#publishedCount.get()
+    if (nowMs() - this.#countReadAtMs >= countPauseMs(this.#count())) void this.#publishedCount.get()
     const inventory = this.#instances.inventory()
     if (nowMs() - this.#stallsAtMs >= STALLS_EVERY_MS && (inventory?.instances.size || state().brakes.isDryRun)) {
       const facts = { state: state(), nowMs: nowMs(), inventory, storage: storage.status(), reported: storage.reported }
