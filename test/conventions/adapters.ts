@@ -11,7 +11,7 @@ export const adapters: readonly string[] = [
   'src/domain/containment/pet-worker.ts',
   'src/domain/containment/petter.ts',
   'src/domain/containment/process-group.ts',
-  'src/domain/containment/watchdog.ts',
+  'src/domain/containment/watchdog-trial.ts',
   'src/domain/drbd/adapter/drbdsetup.ts',
   'src/domain/drbd/adapter/follower.ts',
   'src/domain/datastore/postgres.ts',

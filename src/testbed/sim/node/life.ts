@@ -52,11 +52,11 @@ export function startAgent(world: World, node: SimNode): void {
   node.agent = createAgent(world, node, node.state, client)
   noteWell(world, node)
   if (timeline.nowMs > 0) world.note(`${node.name} agent starts (boot ${node.boot}, incarnation ${node.incarnation})`)
-  if (node.disk.synced === undefined && node.lives === 1 && world.isGenesisMade)
-    world.feed(node, { kind: 'genesis', membership: world.genesis })
   // As `runAgent` does.
   const { target } = node.state.process.containment
   if (target !== 'none') node.agent.guard.contain(target)
+  if (node.disk.synced === undefined && node.lives === 1 && world.isGenesisMade)
+    world.feed(node, { kind: 'genesis', membership: world.genesis })
   startTicking(world, node, client)
 }
 
