@@ -153,7 +153,7 @@ export function repairView(facts: PlanFacts, membership: Membership, resource: R
     lastCopy,
     awaitsWriter,
     unread: saved.unread ?? NOBODY,
-    late: lateReplicas(saved, resource, (peer) => reportOf(peer) !== undefined, facts.nowMs),
+    late: lateReplicas(saved, resource, (peer) => reportOf(peer)?.some((end) => end.isDetached !== true) === true, facts.nowMs),
   }
 }
 

@@ -20,6 +20,14 @@ describe('a peer is accused', () => {
     expect([need(rose, { said }), need(target, { said, previous: withB1({}, { disk: 'Inconsistent' }) })]).toEqual(['marks', undefined])
   })
 
+  test('but not by a replica whose disk has failed', () => {
+    const failed = (resource: Resource): Resource => ({
+      ...resource,
+      volumes: resource.volumes.map((one) => ({ ...one, diskState: 'Diskless' })),
+    })
+    expect([need(failed(rose), { said, previous: failed(healthy) }), need(failed(rose), { said })]).toEqual([undefined, 'marks'])
+  })
+
   test('if DRBD marks a write for it although both are UpToDate', () => {
     expect(need(marked)).toBe('marks')
   })

@@ -87,9 +87,9 @@ function sighting(connection: Connection, wasAwaited: boolean, reading: Accusati
   const { resource, previous, reportOf } = reading
   const { peer, signals } = connection
   const signal = lastSignal(reading)
-  // A resync target cannot have served the writer in place of its source.
-  const isTarget = [resource, previous].every((one) => one !== undefined && hasDisk(one, 'Inconsistent'))
-  const rise = isNew(signals?.peerDiskRose, reading) && hasWriterWithoutDisk(reading) && !isTarget ? signals.peerDiskRose : undefined
+  // A resync target or a failed disk cannot have served the writer in place of the peer.
+  const isIncomplete = [resource, previous].every((one) => one !== undefined && (hasDisk(one, 'Inconsistent') || hasDisk(one, 'Diskless')))
+  const rise = isNew(signals?.peerDiskRose, reading) && hasWriterWithoutDisk(reading) && !isIncomplete ? signals.peerDiskRose : undefined
   // A third replica may have resynced the peer unseen, and so may this one before the agent started.
   const isOnlySource = resource.connections.every((one) => one === connection || isDisklessPeer(one))
   const isLeftAlone =

@@ -59,10 +59,10 @@ const absentMirrors = ({ peers }: Mirrors, resource: Resource): readonly string[
 export function lateReplicas(
   { mirrors, unread = new Set() }: { readonly mirrors?: Mirrors | undefined; readonly unread?: ReadonlySet<string> | undefined },
   { connections }: Resource,
-  isAlive: (peer: string) => boolean,
+  mayCatchUp: (peer: string) => boolean,
   nowMs: number,
 ): ReadonlySet<string> {
   if (mirrors?.hasLostAll !== true) return nowMs - (mirrors?.resumedAtMs ?? -Infinity) < SUSPICION_SETTLE_MS ? unread : new Set()
   const replicas = connections.filter((one) => !isDisklessPeer(one)).map(({ peer }) => peer)
-  return new Set(replicas.filter((peer) => !mirrors.peers.includes(peer) && isAlive(peer)))
+  return new Set(replicas.filter((peer) => !mirrors.peers.includes(peer) && mayCatchUp(peer)))
 }
