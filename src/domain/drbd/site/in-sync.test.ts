@@ -66,9 +66,12 @@ test('a vote waits for a resync only without a voting witness or beside older ag
   ])
 })
 
-test('a room is behind while it has no complete replica of some volume', () => {
-  const incomplete = storageEntry('a1', { isOwnUpToDate: false, repair: { isIncomplete: true } })
-  const isBehind = (b2: readonly StorageEntry[]) =>
-    isRoomBehind(membership, nodeId('b1'), (node) => (node === 'b1' ? [incomplete] : node === 'b2' ? b2 : []))
-  expect([isBehind([]), isBehind([storageEntry('a1')])]).toEqual([true, false])
-})
+test.each([{ repair: { isIncomplete: true } }, { repair: { suspicion: 'marks' } }, { isDetached: true }] as const)(
+  'a room is behind while its only replica of some volume reports %j',
+  (fault) => {
+    const faulty = storageEntry('a1', { isOwnUpToDate: false, ...fault })
+    const isBehind = (b2: readonly StorageEntry[]) =>
+      isRoomBehind(membership, nodeId('b1'), (node) => (node === 'b1' ? [faulty] : node === 'b2' ? b2 : []))
+    expect([isBehind([]), isBehind([storageEntry('a1')])]).toEqual([true, false])
+  },
+)

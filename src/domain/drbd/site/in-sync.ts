@@ -74,13 +74,14 @@ export function catchUp({ resources, membership, self, reported, isSuspect, isBo
 }
 
 /**
- * Whether this node's room has a volume of which its replicas are all incomplete or suspect. If that room won a link cut, it would stop
+ * Whether this node's room has a volume of which its replicas are all incomplete, suspect or failed. If that room won a link cut, it would stop
  * the volume's VM and could not restart it.
  */
 export function isRoomBehind({ members }: Membership, self: NodeId, reported: CatchUpFacts['reported']): boolean {
   const room = members.find(({ node }) => node === self)?.room
   const reports = members.filter((member) => member.room === room && member.standing !== 'fenced').map(({ node }) => reported(node) ?? [])
-  const isBehind = ({ repair }: StorageEntry): boolean => repair?.isIncomplete === true || repair?.suspicion !== undefined
+  const isBehind = ({ repair, isDetached: hasFailed }: StorageEntry): boolean =>
+    hasFailed === true || repair?.isIncomplete === true || repair?.suspicion !== undefined
   const hasComplete = (resource: string): boolean => reports.some((entries) => entriesFor(entries, resource)[0]?.isOwnUpToDate === true)
   return reports.some((entries) => entries.some((end) => isBehind(end) && !hasComplete(end.resource)))
 }
