@@ -18,7 +18,7 @@ const facts: HoldFacts = {
   memory: memoryAt(1_000),
   isVoter: () => true,
   lastFence: 3,
-  reportAfter: () => undefined,
+  reportOf: () => undefined,
   nowMs: 1_000,
 }
 
@@ -43,20 +43,23 @@ test.each<[string, Partial<HoldFacts>]>([
 })
 
 describe.each(['Inconsistent', 'Attaching'] as const)('a replica that is %s', (disk) => {
-  const held = (node: string, end: Partial<StorageEntry>, receivedAtMs = 2_000) => {
-    const report = [storageEntry(node === 'a1' ? 'a2' : 'a1', { isPrimary: node === 'a2', ...end })]
-    const reportAfter = (peer: string, atMs: number) => (peer === node && receivedAtMs > atMs ? report : undefined)
-    return [...heldPeers({ ...facts, resource: cutOff({ disk }), reportAfter })]
+  const held = (node: string, end: Partial<StorageEntry>, receivedAtMs = 2_000, a1 = AWAY) => {
+    const ends = [storageEntry(node === 'a1' ? 'a2' : 'a1', { isPrimary: node === 'a2', ...end })]
+    const reportOf = (peer: string) => (peer === node ? { ends, receivedAtMs } : undefined)
+    return [...heldPeers({ ...facts, resource: cutOff({ disk }, { a1 }), reportOf })]
   }
 
   test.each([
     ['the writer has no complete replica', held('a2', { isPeerUpToDate: false })],
     ['the other replica has lost the writer too', held('a1', { isConnected: false })],
-    ['the writer has only an incomplete replica', held('a1', { repair: { isIncomplete: true } })],
-    ['the writer has only a replica without a disk', held('a1', { isDetached: true })],
+    ['the writer has only a replica that is not UpToDate', held('a1', { isOwnUpToDate: false })],
     ['all reports are older than the loss', held('a2', {}, 900)],
   ])('keeps the writer out while %s', (_, peers) => {
     expect(peers).toEqual(['a2'])
+  })
+
+  test('admits it if it has a suspect replica, which DRBD calls UpToDate', () => {
+    expect(held('a1', { isOwnUpToDate: false }, 2_000, {})).toEqual([])
   })
 
   test('admits it once either agent reports that it has a complete replica, or no longer writes', () => {

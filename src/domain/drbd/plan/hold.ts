@@ -12,6 +12,7 @@ import { type Connection, hasDisk, isDiskless, isDisklessPeer, type Resource } f
 import { MAX_HOLD_MS } from '../times.ts'
 import { isFreezing } from '../volume/freeze-mode.ts'
 import type { ReplicaMemory } from '../volume/memory.ts'
+import type { PeerReport } from '../volume/suspicion.ts'
 
 export interface HoldFacts {
   readonly resource: Resource
@@ -22,15 +23,14 @@ export interface HoldFacts {
   readonly isVoter: (node: string) => boolean
   /** The epoch of the latest fence of any node. */
   readonly lastFence: number
-  /** A peer's report, if it arrived after that time. */
-  readonly reportAfter: (peer: string, atMs: number) => readonly StorageEntry[] | undefined
+  readonly reportOf: (peer: string) => PeerReport | undefined
   readonly nowMs: number
 }
 
 const NOBODY: ReadonlySet<string> = new Set()
 
 /** The peers that stay disconnected. */
-export function heldPeers({ resource, shown, memory, isVoter, lastFence, reportAfter, nowMs }: HoldFacts): ReadonlySet<string> {
+export function heldPeers({ resource, shown, memory, isVoter, lastFence, reportOf, nowMs }: HoldFacts): ReadonlySet<string> {
   const { role, connections } = resource
   const isAway = (one: Connection): boolean => one.connectionState !== 'Connected' && isVoter(one.peer) && isFreezing(shown, one)
   const isLostWriter = (one: Connection): boolean => {
@@ -42,11 +42,14 @@ export function heldPeers({ resource, shown, memory, isVoter, lastFence, reportA
   if (hasDisk(resource, 'UpToDate') || hasDisk(resource, 'Consistent'))
     return namesOf(connections.filter((one) => !isDisklessPeer(one) && isAway(one)))
   const isServed = ({ peer: writer }: Connection): boolean => {
-    const endsOf = (node: string): readonly StorageEntry[] => reportAfter(node, memory?.get(writer)?.lostAtMs ?? nowMs) ?? []
-    const servesIt = (end: StorageEntry): boolean =>
-      end.peer === writer && end.isConnected && end.isDetached !== true && end.repair?.isIncomplete !== true
+    const endsOf = (node: string): readonly StorageEntry[] => {
+      const report = reportOf(node)
+      return report && report.receivedAtMs > (memory?.get(writer)?.lostAtMs ?? nowMs) ? report.ends : []
+    }
+    const servesIt = (one: Connection): boolean =>
+      endsOf(one.peer).some((end) => end.peer === writer && end.isConnected && (end.isOwnUpToDate || hasDisk(one, 'UpToDate')))
     // Either agent may be down.
-    return endsOf(writer).some((end) => end.isPeerUpToDate || !end.isPrimary) || connections.some(({ peer }) => endsOf(peer).some(servesIt))
+    return endsOf(writer).some((end) => end.isPeerUpToDate || !end.isPrimary) || connections.some(servesIt)
   }
   return namesOf(writers.filter((one) => !isServed(one)))
 }

@@ -28,6 +28,7 @@ import { canStopReads, type RepairView } from './repair.ts'
 import { lateReplicas } from '../volume/old-generation.ts'
 import type { Refusals } from '../volume/refusals.ts'
 import type { Stalls } from '../volume/stalls.ts'
+import type { PeerReport } from '../volume/suspicion.ts'
 import { CURRENT, judgeReplica, type Verdict, type VerdictView } from '../volume/verdict.ts'
 import { afterRecovery, statedPeers } from '../volume/freeze-statements.ts'
 import { leavingNodes, reportedBehindAtMs, reportedBy } from '../site/reports.ts'
@@ -109,11 +110,8 @@ export function holdOf(facts: PlanFacts, membership: Membership, resource: Resou
   const isVoter = (node: string): boolean => isVoterIn(membership, node)
   if (isAllConnected(resource) || !isVoter(state.self.node) || isKilling(state)) return NOBODY
   const lastFence = Math.max(...membership.members.map((member) => member.lastFence))
-  const reportAfter = (peer: string, atMs: number) =>
-    (facts.reports.complete.get(peer as NodeId)?.receivedAtMs ?? -Infinity) > atMs
-      ? reportOn(facts, membership, resource.name, peer)
-      : undefined
-  return heldPeers({ resource, shown, memory: saved.memory, isVoter, lastFence, reportAfter, nowMs })
+  const reportOf = (peer: string) => timedReportOn(facts, membership, resource.name, peer)
+  return heldPeers({ resource, shown, memory: saved.memory, isVoter, lastFence, reportOf, nowMs })
 }
 
 const isVoterIn = (membership: Membership, node: string): boolean => memberOf(membership, node as NodeId)?.standing === 'voting'
@@ -125,7 +123,9 @@ const isVoterIn = (membership: Membership, node: string): boolean => memberOf(me
 export function mayRetry(facts: PlanFacts, membership: Membership, resource: Resource, connection: Connection): boolean {
   const { peer } = connection
   const view = connectionView(facts, membership, resource)
+  // DRBD never lets a Primary discard its data.
   const mayBeSplit =
+    resource.role !== 'Primary' &&
     markedKib(connection) > 0 &&
     optionsOf(facts.shown, connection)?.allowTwoPrimaries !== true &&
     reportOn(facts, membership, resource.name, peer)?.[0]?.isOwnUpToDate !== false
@@ -153,7 +153,7 @@ export function repairView(facts: PlanFacts, membership: Membership, resource: R
     lastCopy,
     awaitsWriter,
     unread: saved.unread ?? NOBODY,
-    late: lateReplicas(saved, resource, (peer) => reportOf(peer)?.some((end) => end.isDetached !== true) === true, facts.nowMs),
+    late: lateReplicas(saved, resource, (peer) => timedReportOn(facts, membership, resource.name, peer)),
   }
 }
 
@@ -185,6 +185,11 @@ export function reportOn(
 ): readonly StorageEntry[] | undefined {
   const entries = reportedBy(reports, membership, node as NodeId, nowMs)
   return entries && entriesFor(entries, resource)
+}
+
+function timedReportOn(facts: PlanFacts, membership: Membership, resource: string, node: string): PeerReport | undefined {
+  const ends = reportOn(facts, membership, resource, node)
+  return ends && { ends, receivedAtMs: facts.reports.complete.get(node as NodeId)?.receivedAtMs ?? -Infinity }
 }
 
 /** Whether a node reports in the present epoch that it is not Primary. */

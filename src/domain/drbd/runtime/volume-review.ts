@@ -102,7 +102,8 @@ export class VolumeReview {
     )
     volumes.change(volume, { memory }, !isSameMemory(before, memory))
     const reportOf = (peer: string) => now && peers.on(name, peer as NodeId, now, nowMs)
-    const mayWrite = (peer: string): boolean => isUnfenced(peer) && reportOf(peer)?.ends[0]?.isFrozen !== true
+    const mayWrite = (peer: string): boolean =>
+      isUnfenced(peer) && (reportOf(peer)?.ends.some(({ isFrozen, isPeerUpToDate }) => !isFrozen || isPeerUpToDate) ?? true)
     volumes.change(volume, afterLostWrites(volume.saved, resource, mayWrite))
     const isVoter = (node: string): boolean => now !== undefined && memberOf(now, node as NodeId)?.standing === 'voting'
     const isWanted = (one: Connection): boolean =>

@@ -1,5 +1,5 @@
-import { expect, test } from 'vitest'
-import { AWAY, type End, repairReading, volumeWith } from '../../../../test/support/repair-readings.ts'
+import { describe, expect, test } from 'vitest'
+import { AWAY, type End, repairReading, type Said, volumeWith } from '../../../../test/support/repair-readings.ts'
 import { lateReplicas, type Mirrors, nextMirrors } from './old-generation.ts'
 
 /** The replicas that the diskless writer a2 has left out after these readings. The last one is not frozen. */
@@ -31,13 +31,24 @@ test('a replica that was Consistent just before its loss is left out too', () =>
   expect(leftOut(both, { a1: {}, b1: { peerDiskState: 'Consistent' } }, none, onlyA1)).toEqual(['b1'])
 })
 
-test('a live replica that the writer had not been writing to is late, until three seconds after the thaw', () => {
-  const unread = new Set(['b1'])
-  const late = (mirrors: Mirrors, nowMs = 0, isAlive = true) => [
-    ...lateReplicas({ mirrors, unread }, volumeWith(none), () => isAlive, nowMs),
-  ]
+describe('a replica that the writer had not been writing to', () => {
   const frozen = { peers: ['a1'], hasLostAll: true }
   const writing = volumeWith(both, { role: 'Primary', disk: 'Diskless' })
-  const resumed = nextMirrors(frozen, repairReading('a2', writing, { nowMs: 1_000 }), undefined).mirrors as Mirrors
-  expect([late(frozen), late(frozen, 0, false), late(resumed, 3_999), late(resumed, 4_000)]).toEqual([['b1'], [], ['b1'], []])
+  const resumed = nextMirrors(frozen, repairReading('a2', writing, { nowMs: 1_000 }), undefined).mirrors
+  const isLate = (mirrors: Mirrors | undefined, said: Said, nowMs = 4_000) =>
+    lateReplicas({ mirrors, unread: new Set(['b1']) }, writing, repairReading('b1', writing, { said, nowMs }).reportOf).has('b1')
+
+  test('is late during the freeze, if it is alive and has a disk', () => {
+    expect([isLate(frozen, { b1: {} }), isLate(frozen, {}), isLate(frozen, { b1: { isDetached: true } })]).toEqual([true, false, false])
+  })
+
+  test.each([{ isDetached: true }, { repair: { isIncomplete: true } }] as const)('is not late if the other replica reports %j', (a1) => {
+    expect(isLate(frozen, { a1, b1: {} })).toBe(false)
+  })
+
+  test('stays late until the other replica reports no mark, three seconds after the thaw', () => {
+    const marked = { a1: { repair: { hasMarks: true } } } as const
+    const cases = [isLate(resumed, { a1: {} }, 3_999), isLate(resumed, {}), isLate(resumed, marked), isLate(resumed, { a1: {} })]
+    expect(cases).toEqual([true, true, true, false])
+  })
 })

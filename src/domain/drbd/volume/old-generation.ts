@@ -6,7 +6,7 @@
  */
 import { type Connection, connectionTo, hasDisk, isConnectedUpToDate, isDiskless, isDisklessPeer, type Resource } from '../model.ts'
 import { SUSPICION_SETTLE_MS } from '../times.ts'
-import type { RepairReading } from './suspicion.ts'
+import { endTo, type PeerReport, type RepairReading } from './suspicion.ts'
 
 export interface Mirrors {
   /** The replicas that were connected and UpToDate when the writer was last seen writing. */
@@ -54,15 +54,23 @@ const absentMirrors = ({ peers }: Mirrors, resource: Resource): readonly string[
 
 /**
  * The writes that hung at the last loss go only to the replicas that the writer had then. Another one that has caught up since is UpToDate
- * without them. So it is not read until DRBD has had the time to mark them.
+ * without them. So it is not read until the others have had the time to mark them, and show no mark.
  */
 export function lateReplicas(
   { mirrors, unread = new Set() }: { readonly mirrors?: Mirrors | undefined; readonly unread?: ReadonlySet<string> | undefined },
   { connections }: Resource,
-  mayCatchUp: (peer: string) => boolean,
-  nowMs: number,
+  reportOf: RepairReading['reportOf'],
 ): ReadonlySet<string> {
-  if (mirrors?.hasLostAll !== true) return nowMs - (mirrors?.resumedAtMs ?? -Infinity) < SUSPICION_SETTLE_MS ? unread : new Set()
+  if (mirrors === undefined) return new Set()
+  if (!mirrors.hasLostAll) {
+    const settledAtMs = (mirrors.resumedAtMs ?? -Infinity) + SUSPICION_SETTLE_MS
+    const mayHaveMarks = (report: PeerReport | undefined, peer: string): boolean =>
+      report === undefined || report.receivedAtMs < settledAtMs || endTo(report, peer)?.repair?.hasMarks === true
+    return new Set([...unread].filter((peer) => mirrors.peers.some((other) => other !== peer && mayHaveMarks(reportOf(other), peer))))
+  }
+  const isDetached = (peer: string): boolean => reportOf(peer)?.ends[0]?.isDetached === true
+  // DRBD thaws the writer for such a replica too, and it then needs another one to read.
+  if (mirrors.peers.every((peer) => isDetached(peer) || reportOf(peer)?.ends[0]?.repair?.isIncomplete === true)) return new Set()
   const replicas = connections.filter((one) => !isDisklessPeer(one)).map(({ peer }) => peer)
-  return new Set(replicas.filter((peer) => !mirrors.peers.includes(peer) && mayCatchUp(peer)))
+  return new Set(replicas.filter((peer) => !mirrors.peers.includes(peer) && reportOf(peer) !== undefined && !isDetached(peer)))
 }

@@ -91,7 +91,7 @@ const isPassedOver = ({ memory = new Map() }: SavedVolume, resource: Resource, m
 
 /**
  * Forgets a replica that gets no writes. If its disk has failed, its replacement may be synced from a stale peer.
- * @param mayWrite that peer is not fenced, and not known to be frozen
+ * @param mayWrite that peer is not fenced, and not known to be frozen without any replica
  */
 export function afterLostWrites(saved: SavedVolume, resource: Resource, mayWrite: (peer: string) => boolean): Change {
   const isKnown = saved.verdict !== undefined || saved.approval !== undefined || hasTrustedPeer(saved)

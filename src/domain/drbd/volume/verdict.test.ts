@@ -137,6 +137,8 @@ describe('the age of a loss without freeze mode', () => {
     expect(lostAt(560_000, { reportedBehindAtMs, ...since(560_000) }).kind).toBe('done')
     expect(lostAt(560_000, { reportedBehindAtMs, ...since(560_001) }).kind).toBe('blocked')
     expect(lostAt(560_000, since(560_000)).kind).toBe('blocked')
+    const memory = remembered(['b1'], { lostAtMs: 560_000, absentClients: ['b2'] })
+    expect(lostAt(560_000, { memory, reportedBehindAtMs, ...since(0) }).kind).toBe('blocked')
     // Its consent says nothing about a third replica that is away.
     const third = lostPeer.connections.map((one) => ({ ...one, peer: 'b2', peerNodeId: 2 }))
     const resource = { ...lostPeer, connections: [...lostPeer.connections, ...third] }

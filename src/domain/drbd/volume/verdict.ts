@@ -277,8 +277,10 @@ function behindUntilMs(view: VerdictView, peer: string): number {
   const absent = connections.filter((one) => one.connectionState !== 'Connected' && !isDisklessPeer(one))
   // DRBD knows nothing of a replica whose connection LINSTOR has deleted.
   const areAllKnown = [...view.memory].every(([other, { isClient }]) => isClient || connections.some((one) => one.peer === other))
-  const lostAtMs = view.memory.get(peer)?.lostAtMs ?? -Infinity
-  const hasLeft = (one: Connection): boolean => isKnownBehind(one) || (one.peer === peer && view.consentedSinceMs(peer) <= lostAtMs)
+  const { lostAtMs = -Infinity, absentClients = [] } = view.memory.get(peer) ?? {}
+  // Its consent stops its own workloads, but not a diskless node that writes through it.
+  const hasStopped = view.consentedSinceMs(peer) <= lostAtMs && absentClients.length === 0
+  const hasLeft = (one: Connection): boolean => isKnownBehind(one) || (one.peer === peer && hasStopped)
   const isBehind = areAllKnown && absent.some((one) => one.peer === peer) && absent.every(hasLeft) && areOthersThere(view)
   const reportedAtMs = (isBehind ? view.reportedBehindAtMs.get(peer) : undefined) ?? -Infinity
   return Math.min(reportedAtMs, lostAtMs + MAX_SHUTDOWN_MS)
