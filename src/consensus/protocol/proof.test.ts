@@ -5,7 +5,7 @@ import { doorStatements } from './acceptor.ts'
 import { bootId, incarnation, nodeId } from './ids.ts'
 import { type Membership, nextEpoch, nodeVoter, withStanding } from './membership.ts'
 import { type Message } from './messages.ts'
-import { addDoors, nodeProof, wantsDoors } from './proof.ts'
+import { addDoors, nodeProof, saveConfirmedDeaths, standingDeaths, stopsAtMs, wantsDoors } from './proof.ts'
 import { silentAfterMs } from './timings.ts'
 
 const fence = fencing(first, 'b1')
@@ -294,5 +294,113 @@ describe('an agent that learned a fence from a peer', () => {
     made.hear('b1', heartbeat(roomFence, 1, { killedEpoch: roomFence.epoch }), 61_000)
     expect(made.state.process.contacts.get(b1)?.incarnation).toBe(lifeOf(b1))
     expect(nodeProof(made.state, b1, 61_000).isProved).toBe(false)
+  })
+})
+
+describe('a confirmation of a death', () => {
+  const death = { node: b1, epoch: roomFence.epoch, by: 'ada' }
+
+  it('stands only while that node is in that fence', () => {
+    expect(standingDeaths([death], roomFence)).toEqual([death])
+    expect(standingDeaths([death], fencing(first, 'b2'))).toEqual([])
+  })
+
+  it('is no proof for another node, nor for the agent’s own', () => {
+    const durable = { membership: roomFence, confirmedDeaths: [death] }
+    expect(nodeProof(agent('a1', { durable }).state, b2, NOW).isProved).toBe(false)
+    expect(nodeProof(agent('b1', { durable }).state, b1, NOW).isProved).toBe(false)
+  })
+
+  it('is not saved again when the same operator repeats it', () => {
+    const { state } = agent('a1', { durable: { membership: roomFence, confirmedDeaths: [death] } })
+    const before = state.durable
+    saveConfirmedDeaths(state, [], [b1], 'ada')
+    expect(state.durable).toBe(before)
+  })
+})
+
+describe('a consent in format 3', () => {
+  const consentOf = (now: Membership) => nextEpoch(now, { members: withStanding(now, [b1], 'fenced'), consented: [b1], cause: fence.cause })
+
+  it('still covers the kernel when a statement from before the fence arrives', () => {
+    const before = { ...first, format: 3 }
+    const survivor = agent('a1', { durable: { membership: consentOf(before) } })
+    survivor.hear('b1', heartbeat(before, 1, { killedEpoch: -1, graceMs: 0 }), 0)
+    expect(holding(survivor)).toEqual([true, true])
+  })
+
+  it('still covers the kernel while the node states its kill, even in another incarnation', () => {
+    const membership = consentOf({ ...first, format: 3 })
+    const survivor = agent('a1', { durable: { membership } })
+    const message = heartbeat(membership, 1, { killedEpoch: 1, graceMs: 0 })
+    survivor.give({ kind: 'message', from: b1, incarnation: incarnation('b1-2'), message }, 0)
+    expect(holding(survivor)).toEqual([true, true])
+  })
+
+  it('covers the kernel beside an earlier fence of format 2', () => {
+    const raised = nextEpoch(fencing({ ...first, format: 2 }, 'b2'), { format: 3, cause: { kind: 'format', by: 'ada' } })
+    expect(holding(agent('a1', { durable: { membership: consentOf(raised) } }))).toEqual([true, true])
+  })
+})
+
+describe('the doors of a fence', () => {
+  const door = { node: b1, ackedAgoMs: 0, installedAgoMs: 0, watchdogMs: 5_000, isOfFormerVotes: false }
+  const reasonOf = ({ state }: Agent, scope?: 'kernel'): string => {
+    const proof = nodeProof(state, b1, NOW, scope)
+    return proof.isProved ? '' : proof.reason
+  }
+
+  it('ignore an answer about a node that is not fenced', () => {
+    const { state } = agent('a1', { durable: { membership: fence } })
+    addDoors(state, voter('a2'), [{ ...door, node: b2 }, door], NOW)
+    expect([...fenceOf(state, b1).doors.keys()]).toEqual([voter('a2')])
+  })
+
+  it('remember that a watchdog was stated under the former votes', () => {
+    const { state } = agent('a1', { durable: { membership: fence } })
+    for (const isOfFormerVotes of [true, false]) addDoors(state, voter('a2'), [{ ...door, isOfFormerVotes }], NOW)
+    expect(fenceOf(state, b1).doors.get(voter('a2'))?.isOfFormerVotes).toBe(true)
+    // This process started after the fence, so it does not know those votes.
+    expect(wantsDoors(state)).toBe(true)
+  })
+
+  it('are asked for until they are a majority of the former votes too', () => {
+    const made = agent('a1', { nowMs: 1_000 })
+    const lost = fencing(fence, 'b2')
+    for (const membership of [fence, lost]) made.hear('a2', { kind: 'learn', membership }, 1_100)
+    fenceOf(made.state, b1).witnessDoorAtMs = 1_100
+    for (const name of ['a1', 'a2']) addDoors(made.state, voter(name), [door, { ...door, node: b2, isOfFormerVotes: true }], 1_200)
+    expect(wantsDoors(made.state)).toBe(true)
+    fenceOf(made.state, b2).witnessDoorAtMs = 1_100
+    expect(wantsDoors(made.state)).toBe(false)
+  })
+
+  it('are judged with the timings of their own fence', () => {
+    const slow = { ...agent('a1').state.timings, permitMs: 60_000 }
+    const earlier = fencing(first, 'b2')
+    const { state } = agent('a1', { durable: { membership: fencing({ ...earlier, proofTimes: slow }, 'b1') } })
+    for (const name of ['a1', 'a2']) addDoors(state, voter(name), [door], NOW)
+    fenceOf(state, b1).witnessDoorAtMs = NOW
+    expect(nodeProof(state, b1, NOW)).toMatchObject({ readyAtMs: NOW + silentAfterMs(slow, 5_000) })
+  })
+
+  it('give no proof and are not asked for if the votes of the fence are unknown', () => {
+    const made = agent('a1', { durable: { membership: { ...fence, fenceVotes: [] } } })
+    expect([reasonOf(made), wantsDoors(made.state)]).toEqual(['the votes before fence-1 are not known here', false])
+  })
+
+  it('are not asked for without a membership, and give no time for an unknown node', () => {
+    expect(wantsDoors(agent('a1', { isDiskEmpty: true }).state)).toBe(false)
+    expect(stopsAtMs(judging({}).state, nodeId('c1'), NOW)).toBe(Infinity)
+  })
+
+  it('name what is missing: answers, a newer version, or time', () => {
+    expect(reasonOf(judging({ a1: { agoMs: 0 } }, 'open'))).toBe('collecting from the voters when they last acked b1')
+    const made = judging({ a1: { agoMs: 0 }, a2: { agoMs: 0 } })
+    expect(reasonOf(made, 'kernel')).toContain('runs an earlier version')
+    expect(reasonOf(made)).toContain('the permit of b1 and its watchdog')
+    const withGrace = judging({})
+    for (const name of ['a1', 'a2']) addDoors(withGrace.state, voter(name), [{ ...door, graceMs: 20_000 }], NOW)
+    expect(reasonOf(withGrace)).toContain('its grace period (20000 ms)')
   })
 })

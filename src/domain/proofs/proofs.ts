@@ -61,9 +61,12 @@ function proofOfWorkload(ofNode: ProofAnswer, facts: StorageFacts | undefined, r
   return { ...ofNode, reason: `${ofNode.reason}; no storage proof: ${storage.reason}` }
 }
 
-/** The node's proof, or otherwise a proof that each of the workload's volumes rejects its writes. */
-function proofOfClosed(ofNode: ProofAnswer, ofDrbd: ProofAnswer | undefined, closed: readonly YesOrNo<'isProved'>[]): ProofAnswer {
-  if (ofNode.isProved) return ofNode
+/** For a node without a proof: whether each of the workload's volumes rejects its writes. */
+function proofOfClosed(
+  ofNode: Extract<ProofAnswer, { isProved: false }>,
+  ofDrbd: ProofAnswer | undefined,
+  closed: readonly YesOrNo<'isProved'>[],
+): ProofAnswer {
   if (ofDrbd?.isProved === false) return ofDrbd
   const open = closed.find(({ isProved }) => !isProved)
   return open?.isProved === false
@@ -93,7 +96,7 @@ export function gateOf(
   drbdDrivers: readonly string[],
 ): ReturnType<DataGate> {
   const resources = volumes.filter(({ driver }) => drbdDrivers.includes(driver)).map(({ handle }) => handle)
-  if (resources.length === 0 || !facts) return { isOpen: true }
+  if (!facts) return { isOpen: true }
   const answer = dataGate(facts, resources)
   return answer.isProved
     ? { isOpen: true }
