@@ -88,7 +88,16 @@ function turnPod(world: World, array: SimArray, volume: ArrayVolume): void {
   if (!reachesArray(world, array, node) || (!volume.isOfVm && mounts.some((mount) => !api.outOfService.has(mount.node)))) return
   array.mounts = [
     ...array.mounts,
-    { volume, node: node.index, boot: node.boot, pod: volume.pod, isAlive: true, writer: 0, hasLanded: false },
+    {
+      volume,
+      node: node.index,
+      boot: node.boot,
+      pod: volume.pod,
+      sinceMs: world.timeline.nowMs,
+      isAlive: true,
+      writer: 0,
+      hasLanded: false,
+    },
   ]
   world.count('array mounts')
   world.note(`${node.name} mounts ${volume.name}`)

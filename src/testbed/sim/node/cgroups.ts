@@ -135,9 +135,10 @@ class SimulatedCgroups implements ProcessControl {
     return node.stuckUntilMs > world.timeline.nowMs
   }
 
-  /** Has no effect while a task is stuck. */
+  /** A stalled process writes nothing. The write has no effect while a task is stuck. */
   async #stop(act: () => void): Promise<void> {
-    await this.#process.after(this.#random.between(...WRITE_MS), () => (this.#isStuck() ? undefined : act()))
+    await this.#process.after(this.#random.between(...WRITE_MS), ignore)
+    if (this.#process.isAlive() && !this.#isStuck()) act()
   }
 
   async #whyNotStopped(): Promise<string> {

@@ -78,7 +78,9 @@ function recordGrace(world: World, node: SimNode, history: NodeHistory): void {
   const { state } = node
   const membership = state?.durable.membership
   if (history.grace.life !== node.life) {
-    const inherited = mountsOn(world.array, node).map((mount) => [mount, { seenForMs: NOTICED_AFTER_MS, isAsked: false }] as const)
+    const inherited = mountsOn(world.array, node)
+      .filter(({ sinceMs }) => sinceMs <= node.startedAtMs)
+      .map((mount) => [mount, { seenForMs: NOTICED_AFTER_MS, isAsked: false }] as const)
     history.grace = { life: node.life, wantedMs: 0, sinceMs: Infinity, grantedMs: 0, mounts: new Map(inherited) }
   }
   const { grace, lapse } = history

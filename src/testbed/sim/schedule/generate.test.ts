@@ -50,3 +50,13 @@ it.each(['hostile', 'ordinary'] as const)('gives most %s schedules a diskless VM
   const others = [withVolume(({ moreDisks }) => moreDisks !== undefined), ...['"snapshot"', '"rebuild"', '"disk-fails"'].map(withFault)]
   expect(Math.min(...others)).toBeGreaterThan(seeds.length / 10)
 })
+
+it('gives some schedules 40 volumes, and some a detectHostMs within its bounds', () => {
+  const worlds = seeds.map((seed) => generate(seed, 'hostile').options)
+  expect(worlds.filter(({ vms, storage }) => vms === 40 && storage?.volumes.length === 40).length).toBeGreaterThan(1)
+  const timings = worlds.map((one) => one.timings).filter(({ detectHostMs }) => detectHostMs !== undefined)
+  expect(timings.length).toBeGreaterThan(50)
+  expect(timings.filter(({ detectHostMs = 0, permitMs, detectNodeMs }) => detectHostMs < permitMs || detectHostMs > detectNodeMs)).toEqual(
+    [],
+  )
+})

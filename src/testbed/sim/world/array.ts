@@ -29,6 +29,7 @@ export interface ArrayMount {
   readonly node: number
   readonly boot: number
   readonly pod: number
+  readonly sinceMs: number
   isAlive: boolean
   /** 0 until its pod has run. From then on the kernel holds writes, which land at any time until the unmount. */
   writer: number
