@@ -91,8 +91,8 @@ class SimulatedCgroups implements ProcessControl {
       if (cgroup.podUid === OTHER_PODS && node.guard === 'none') node.guard = 'pause'
       const running = cgroup.copies().filter(({ state }) => state === 'running')
       for (const copy of running) setCopy(world, copy, 'paused', whyPaused(node, copy))
-      const isHalfPaused = node.guard !== 'none' && world.copies.some((one) => one.node === node.index && one.state === 'running')
-      if (running.length > 0 && isHalfPaused) world.strike('half-paused', node)
+      const isHalfPaused = world.copies.some((one) => one.node === node.index && one.state === 'running')
+      if (isHalfPaused && running.some(({ isPausedForVolume }) => isPausedForVolume !== true)) world.strike('half-paused', node)
     })
   }
 
