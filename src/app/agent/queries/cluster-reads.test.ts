@@ -1,6 +1,8 @@
 import { expect, test } from 'vitest'
+import { testEnv } from '../../../../test/support/env.ts'
+import { clientOf, vmOf } from '../../../../test/support/vm-site.ts'
 import { fenceOfRoomB } from '../../../../test/support/watched.ts'
-import { FenceReader } from './cluster-reads.ts'
+import { FenceReader, readDefinitions } from './cluster-reads.ts'
 
 test('readers share one call every two seconds, and get the last result during an API outage', async () => {
   let nowMs = 0
@@ -31,4 +33,15 @@ test('readers share one call every two seconds, and get the last result during a
   nowMs = 2_000
   isAway = true
   expect(await read()).toEqual({ fences, problem: 'no API server gives them: no answer' })
+})
+
+test('the claims of a VM without an instance are read from its template, if an API server answers', async () => {
+  const client = clientOf(vmOf('db').filter(({ kind }) => kind === 'VirtualMachine' || kind === 'PersistentVolume'))
+  const read = async (isApiReachable: boolean) =>
+    readDefinitions(testEnv({ client, state: () => ({ process: { isApiReachable } }) as never }))
+  expect(await read(true)).toEqual({
+    vms: new Map([['vms/db', { namespace: 'vms', claims: ['db'] }]]),
+    resources: new Map([['vms/db', 'db']]),
+  })
+  expect(await read(false)).toBeUndefined()
 })
