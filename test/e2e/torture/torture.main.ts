@@ -58,8 +58,7 @@ async function runSite({ directory: parent, image, agent, plan, tally, interrupt
   try {
     print('starting four nodes')
     site = await startTortureSite(directory, image, agent, endings)
-    await Promise.race([runRounds(site, plan, tally, print), interrupted])
-    isComplete = true
+    isComplete = await Promise.race([runRounds(site, plan, tally, print).then(() => true), interrupted.then(() => false)])
   } finally {
     if (site) countCosts(site, tally)
     if (site && (options.keep || !isComplete || incidents() > before)) {
