@@ -244,3 +244,11 @@ test.each([
   const verdict = { isCurrent: false, survivesLoss: true, isPeerClient: false, ...change }
   expect(isRemovedFrom(nodeId('a2'), [storageEntry(peer, { verdict })])).toBe(isRemoved)
 })
+
+test('a fenced peer that this node never had a connection to counts as cut only if this node is diskless', () => {
+  const isCut = (isClient: boolean) => {
+    const volumes = replica().volumes.map((one) => ({ ...one, isClient }))
+    return entriesOf({ ...replica(), volumes, connections: [] }, fenced, { ...NEW_VOLUME, memory: remembered(['b1']) })[0]?.isCutByForce
+  }
+  expect([isCut(true), isCut(false)]).toEqual([true, false])
+})

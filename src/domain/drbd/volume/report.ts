@@ -91,6 +91,8 @@ export function ownEntries(replica: OwnReplica, isCurrent: boolean, snapshot: Kn
     const connection = connections[index]
     const isConnected = connection?.connectionState === 'Connected'
     const isClosed = connection === undefined || connection.connectionState === 'StandAlone'
+    // A diskless node that attached after `linstor node lost` knows the peer only from reports, and has nothing to cut.
+    const isCut = saved.touched.has(peer) || (isClient && connection === undefined)
     const isPeerSkipped = hasSkipped(replica, peer, connection)
     return {
       resource: name,
@@ -104,7 +106,7 @@ export function ownEntries(replica: OwnReplica, isCurrent: boolean, snapshot: Kn
       hasFreezeMode:
         mayFreeze && connection !== undefined && isFreezing(shown, connection) && (isConnected || !isWriting) && isMissed(connection),
       isUnlocked: isFree && isLost(peer),
-      isCutByForce: isClosed && fenced.has(peer) && ((saved.touched.has(peer) && isKnownFrozen(peer)) || isTakenOver(peer)),
+      isCutByForce: isClosed && fenced.has(peer) && ((isCut && isKnownFrozen(peer)) || isTakenOver(peer)),
       ...(hasDiskFlags && isPeerSkipped && { isPeerSkipped }),
       ...(hasDiskFlags && isDetached(resource) && { isDetached: true }),
       ...(hasLosses && isConnected && { losses: connection.losses ?? 0 }),
