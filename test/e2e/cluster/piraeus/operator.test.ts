@@ -64,6 +64,7 @@ async function followThePage(site: PiraeusSite): Promise<void> {
     'DrbdOptions/Net/fencing': 'resource-and-stonith',
     'DrbdOptions/Net/ping-int': '1',
     'DrbdOptions/Resource/quorum': 'off',
+    'DrbdOptions/Resource/on-suspended-primary-outdated': 'disconnect',
   })
   await until('the HA controller is gone', 60_000, async () => (await nodesOf(site, 'ha-controller')).length === 0)
   expect(await nodesOf(site, 'linstor-csi-node')).toEqual(await nodesOf(site, 'linstor-satellite'))
