@@ -8,6 +8,7 @@ import { planConnections } from './connections.ts'
 import { planLeaver, planStayer } from './leaving.ts'
 import type { Resource } from '../model.ts'
 import { parseStatus } from '../adapter/status.ts'
+import { volumeWith } from '../../../../test/support/repair-readings.ts'
 
 afterEach(closeAll)
 
@@ -120,4 +121,9 @@ test('if two replicas leave together, the second one also leaves cleanly', async
   }
   const beside = { ...resource, connections: [{ ...stayer, peerRole: 'Primary' as const }, leaver] }
   expect(planLeaver({ resource: beside, staying: a1 })).toMatchObject({ kind: 'run', command: { kind: 'disconnect', peer: 'a1' } })
+})
+
+test('an Outdated replica leaves its other peers without a promotion', () => {
+  const kindOf = (disk: 'UpToDate' | 'Outdated') => planLeaver({ resource: volumeWith({ a1: {} }, { disk }), staying: a1 }).kind
+  expect([kindOf('UpToDate'), kindOf('Outdated')]).toEqual(['wait', 'run'])
 })

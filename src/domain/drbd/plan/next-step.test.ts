@@ -8,6 +8,7 @@ import { Volume } from '../runtime/volume.ts'
 import { nextStep } from './next-step.ts'
 import { ownEntries } from '../volume/report.ts'
 import { beforeCommand } from '../volume/saved-volume.ts'
+import { AWAY, volumeWith, WRITER } from '../../../../test/support/repair-readings.ts'
 
 /** a1 and b1 have replicas, and b2 is the tie-breaker. */
 const secondary = recordedStatus('tie-breaker-1-healthy')
@@ -125,4 +126,13 @@ describe('the report', () => {
   test('flags a disk that did not attach, once every agent understands the flag', () => {
     expect([2, 3].map((format) => reportOf(recordedStatus('attach-failed.b1'), format)?.[0]?.isDetached)).toEqual([undefined, true])
   })
+})
+
+test('a takeover thaws its writer only after the other replica has outlasted a ping timeout', () => {
+  const healthy = volumeWith({ b1: {}, a2: {}, b2: { ...WRITER, peerRole: 'Secondary' } }, { role: 'Primary' })
+  const ends = { b1: { ...AWAY, connectionState: 'StandAlone' }, a2: {}, b2: { ...AWAY, isPeerClient: true } } as const
+  const cut = volumeWith(ends, { role: 'Primary', isFrozen: true })
+  const saved = { ...keptAfter(healthy, cut), touched: new Set(['b1']), stated: new Map([['b1', 0]]) }
+  const facts = planFactsOf(fencing(first, 'b1'), saved)
+  expect([2_900, 60_000].map((nowMs) => planned({ ...facts, nowMs }, cut))).toEqual(['wait', 'resume-io 1000'])
 })

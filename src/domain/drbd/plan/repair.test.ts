@@ -42,6 +42,10 @@ describe('a1 repairs the suspect replica on b1', () => {
     expect([copy('marks', { outOfSyncKib: 4 }), copy('marks', {})]).toEqual(['invalidate-remote pvc-1 1 0 --reset-bitmap=no', undefined])
   })
 
+  test('with a full copy if it needs one, although blocks are marked', () => {
+    expect(copy('full', { outOfSyncKib: 4 })).toBe('invalidate-remote pvc-1 1 0')
+  })
+
   test('otherwise with a full copy, even just after a copy of the marks', () => {
     expect(copy('full', {}, { lastCopy: { kind: 'copy-marked', peer: 'b1' } })).toBe('invalidate-remote pvc-1 1 0')
   })

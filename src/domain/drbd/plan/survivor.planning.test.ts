@@ -9,8 +9,9 @@ import type { Connection, PeerVolume, Resource, Volume } from '../model.ts'
 import { parseShow, type ShownConnection, type ShownResource } from '../adapter/show.ts'
 import { parseStatus } from '../adapter/status.ts'
 import type { SurvivorView } from './survivor-view.ts'
-import { planSurvivor } from './survivor.ts'
+import { planPromotion, planSurvivor } from './survivor.ts'
 import { planThawWithoutTieBreaker } from './diskless-peers.ts'
+import { AWAY, volumeWith } from '../../../../test/support/repair-readings.ts'
 
 const recorded = (name: string): Resource => {
   const [resource] = parseStatus(readFileSync(join(import.meta.dirname, '../fixtures', name), 'utf8'))
@@ -297,4 +298,29 @@ describe('a loser', () => {
     expect(ran(planLoser({ ...view, resource: closed, newest: new Set() }))).toBe(`connect ${name} 1`)
     expect(planLoser({ ...view, resource: looking }).kind).toBe('done')
   })
+})
+
+test('a Consistent replica is promoted only while it is idle, and no peer was just lost', () => {
+  const promotes = (own: Parameters<typeof volumeWith>[1], change: Partial<SurvivorView> = {}): boolean => {
+    const view = quietView(volumeWith({ b1: AWAY }, { disk: 'Consistent', ...own }), undefined)
+    const afterBoot = { fenced: new Set(['b1']), memory: remembered(['b1'], { lostAtMs: -Infinity }) }
+    return planPromotion({ ...view, ...afterBoot, ...change }) !== undefined
+  }
+  expect(promotes({})).toBe(true)
+  expect([promotes({ role: 'Primary' }), promotes({}, { fenced: new Set() }), promotes({}, { memory: remembered(['b1']) })]).toEqual([
+    false,
+    false,
+    false,
+  ])
+})
+
+test('an absent, unfenced replica blocks a takeover only in freeze mode', () => {
+  const stepWith = (fencing: string) => {
+    const resource = volumeWith({ b1: { ...AWAY, connectionState: 'StandAlone' }, a2: AWAY }, { role: 'Primary', isFrozen: true })
+    const connections = resource.connections.map(({ peer, peerNodeId }) => ({ peer, peerNodeId, fencing, protocol: 'C' }))
+    const lost = new Set(['b1'])
+    const view = quietView(resource, { name: resource.name, quorum: 'off', connections } as never)
+    return planSurvivor({ ...view, fenced: lost, statedFreezeMode: lost, touched: lost, nowMs: 600_000 }).kind
+  }
+  expect([stepWith('resource-and-stonith'), stepWith('dont-care')]).toEqual(['blocked', 'run'])
 })

@@ -6,7 +6,9 @@ import { nodeId } from '../../../consensus/protocol/ids.ts'
 import type { Membership } from '../../../consensus/protocol/membership.ts'
 import { NO_REPORTS, type StorageEntry, withPage } from '../../../consensus/wire/storage-report.ts'
 import { NEW_VOLUME } from '../volume/saved-volume.ts'
-import { connectionView, type PlanFacts } from './views.ts'
+import { connectionView, type PlanFacts, verdictOf } from './views.ts'
+import { volumeWith } from '../../../../test/support/repair-readings.ts'
+import { remembered } from '../../../../test/support/survivor-views.ts'
 
 test.each([
   [1, false],
@@ -93,4 +95,27 @@ describe('a diskless writer without data, whose replicas on b1 and b2 have kille
       admitsB1({}, [connecting, connection('b2', 'Connected', 'UpToDate')], ['b1']),
     ]).toEqual([true, false, false])
   })
+})
+
+test('a diskless writer keeps only those replicas closed that are away', () => {
+  const facts = planFactsOf(first, { ...NEW_VOLUME, touched: new Set(['b1']) })
+  const unreadable = (b1: string, b2: string) => [
+    ...writerView(facts, first, {}, { connections: [connection('b1', b1), connection('b2', b2)] }).unreadable,
+  ]
+  expect([unreadable('StandAlone', 'Connecting'), unreadable('Connected', 'Connecting')]).toEqual([['b1'], []])
+})
+
+test('a peer that is back counts as returning only while its connection is closed', () => {
+  const membership = unfencing(fencing(first, 'b1'), 'b1')
+  const isReturning = (state: string): boolean =>
+    writerView(planFactsOf(membership, NEW_VOLUME), membership, {}, { connections: [connection('b1', state)] }).returning.has('b1')
+  expect([isReturning('StandAlone'), isReturning('Connecting')]).toEqual([true, false])
+})
+
+test('a saved verdict is kept without a new judgement only while the volume is healthy', () => {
+  const verdict = { kind: 'current', epoch: 0, bases: new Map([['b1', 'connected']]) } as const
+  const facts = planFactsOf(first, { ...NEW_VOLUME, memory: remembered(['b1'], { lostAtMs: undefined }), verdict })
+  const kindOf = (own: Parameters<typeof volumeWith>[1]) => verdictOf(facts, first, volumeWith({ b1: {} }, own)).kind
+  expect([kindOf({}), kindOf({ disk: 'Outdated' })]).toEqual(['current', 'behind'])
+  expect(kindOf({ volumes: [] })).not.toBe('current')
 })

@@ -40,3 +40,12 @@ test('a node’s report that it lacks a volume is trusted once it votes, or earl
   expect([hasGivenUp(fenced, false), hasGivenUp(fenced, true), hasGivenUp(fenced, true, 'pvc-1', first)]).toEqual([false, true, false])
   expect(hasGivenUp(observing, true, 'pvc-2')).toBe(false)
 })
+
+test('a peer’s report names the fenced replicas that it has lost', () => {
+  const membership = fencing(first, 'b1')
+  const verdict = { isCurrent: true, survivesLoss: true, isPeerClient: false }
+  const entries = ['b1', 'b2'].map((peer) => storageEntry(peer, { isConnected: false, verdict }))
+  const a2 = nodeId('a2')
+  const reports = new Map([[a2, { incarnation: lifeOf(a2), epoch: membership.epoch, entries, receivedAtMs: AT_MS }]])
+  expect(peerStatements(reports, membership, nodeId('a1'), 'pvc-1', AT_MS).lostBy?.(a2)).toEqual(['b1'])
+})

@@ -8,15 +8,17 @@ interface Volume {
   readonly replica: string
   readonly isCut?: boolean
   readonly isStale?: boolean
+  /** Makes it a further connection of that frozen volume. */
+  readonly resource?: string
 }
 
 const cut = (writer: string, replica: string): Volume => ({ writer, replica, isCut: true })
 
 function reportsOf(volumes: readonly Volume[]) {
-  const ends = volumes.flatMap(({ writer, replica, isCut = false, isStale = false }, index) => {
-    const both = { resource: `pvc-${index}`, isConnected: !isCut, isPeerUpToDate: !isCut }
+  const ends = volumes.flatMap(({ writer, replica, isCut = false, isStale = false, resource }, index) => {
+    const both = { resource: resource ?? `pvc-${index}`, isConnected: !isCut, isPeerUpToDate: !isCut }
     return [
-      { node: writer, entry: storageEntry(replica, { ...both, isPrimary: true, isFrozen: isCut }) },
+      { node: writer, entry: storageEntry(replica, { ...both, isPrimary: true, isFrozen: isCut || resource !== undefined }) },
       { node: replica, entry: storageEntry(writer, { ...both, isOwnUpToDate: !isStale }) },
     ]
   })
@@ -25,6 +27,11 @@ function reportsOf(volumes: readonly Volume[]) {
 
 test.each<[string, readonly Volume[], string | undefined]>([
   ['the room with fewer VMs', [cut('a1', 'b1'), cut('b2', 'a2'), cut('b1', 'a1')], '--room a'],
+  [
+    'the room with fewer VMs, although it has a working connection',
+    [cut('a1', 'b1'), cut('b2', 'a2'), cut('b1', 'a1'), cut('b2', 'a2'), { writer: 'a1', replica: 'a2', resource: 'pvc-0' }],
+    '--room a',
+  ],
   ['the room that is not preferred, in a tie', [cut('a1', 'b1'), cut('b2', 'a2')], '--room b'],
   ['a node that is part of every cut connection', [cut('a1', 'b1'), cut('a1', 'b2')], '--node a1'],
   ['the node of a pair that has no other connection', [cut('b1', 'a1'), { writer: 'b2', replica: 'a1' }], '--node b1'],

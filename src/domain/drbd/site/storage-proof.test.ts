@@ -171,3 +171,20 @@ describe('reports with a verdict', () => {
     expect(reason(storageEntry('b1', verdict({ survivesLoss: false, isPeerClient: true })))).toBeUndefined()
   })
 })
+
+test('a forecast names a volume that no survivor has', () => {
+  expect(unprotectedReplica(facts([]), 'pvc-1')).toBe('no survivor reports a replica of pvc-1')
+})
+
+test('a current replica without any connection opens the data gate', () => {
+  const alone = end('', { isUnlocked: false, verdict: { isCurrent: true, survivesLoss: true, isPeerClient: false } })
+  expect(dataGate(facts([alone]), ['pvc-1']).isProved).toBe(true)
+})
+
+test('a reason quotes only the notes of survivors in the present epoch', () => {
+  const isQuoted = (name: string, { epoch } = membership): boolean => {
+    const notes = new Map([[nodeId(name), { incarnation: lifeOf(nodeId(name)), epoch, notes: [{ resource: 'pvc-1', text: 'a note' }] }]])
+    return refusal(dataGate(facts([end('b1', { isUnlocked: false })], {}, notes), ['pvc-1'])).includes('a note')
+  }
+  expect([isQuoted('a2'), isQuoted('b1'), isQuoted('a2', first)]).toEqual([true, false, false])
+})

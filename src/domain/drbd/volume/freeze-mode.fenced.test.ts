@@ -42,3 +42,12 @@ test('the transport of a connection is read, because nftables cannot block RDMA'
     undefined,
   ])
 })
+
+test('a connection that only the options show is a reason against freeze mode', () => {
+  const shown = shownWith({ fencing: 'resource-and-stonith', protocol: 'C' })
+  const connections = [...(shown?.connections ?? []), ...(shown?.connections.map((one) => ({ ...one, peer: 'new', peerNodeId: 9 })) ?? [])]
+  const site = { ownRoom: room('a'), peerRoom: () => room('b'), usermodeHelper: 'disabled' }
+  expect(judgeFreezeMode({ resource, shown: shown && { ...shown, connections }, ...site }).reasons).toContain(
+    'the connection to new is configured but not in the status',
+  )
+})

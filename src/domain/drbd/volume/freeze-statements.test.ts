@@ -8,7 +8,7 @@ import { bootId, epoch, nodeId } from '../../../consensus/protocol/ids.ts'
 import { type Membership, nextEpoch } from '../../../consensus/protocol/membership.ts'
 import type { CompleteReport, StorageEntry } from '../../../consensus/wire/storage-report.ts'
 import type { PeerMemory } from './memory.ts'
-import { isCurrent, keepStatements, statedPeers } from './freeze-statements.ts'
+import { afterRecovery, isCurrent, keepStatements, statedPeers } from './freeze-statements.ts'
 import { type Basis, NEW_VOLUME, type SavedVolume } from './saved-volume.ts'
 import { type KeptReplicas, parseKeptReplicas, replicasAsJson } from './state-file.ts'
 
@@ -168,4 +168,23 @@ describe('the saved state', () => {
   test('keeps the agent from starting if it is invalid', () => {
     expect(() => read({ memory: {}, touched: {}, stated: { 'pvc-1': { b1: 'yes' } } })).toThrow(/b1 is not a whole number/)
   })
+})
+
+test('after a blackout, a saved statement counts only if the witness voted on the fence', () => {
+  const countedAfter = (before: Membership) => {
+    const now = fencing(before, 'b1', 'b2')
+    const memory = remembered(['b1'], { lostAtMs: -Infinity, connectedAtMs: undefined, hasPeerFreezeMode: true })
+    const facts = { resource: 'pvc-1', self, steadySinceMs: () => undefined, lastReport: () => undefined }
+    return counted(keepStatements({ ...NEW_VOLUME, memory }, now, before, facts), now)
+  }
+  expect([countedAfter(first), countedAfter({ ...first, witness: null })]).toEqual([['b1'], []])
+})
+
+test('a replica that followed a peer is trusted again only after a recovery has fenced that peer', () => {
+  const nodes = ['a1', 'a2', 'b1', 'b2'].map(nodeId)
+  const recovered = { ...fence, fenceVotes: fence.fenceVotes.map((one) => ({ ...one, confirmed: { nodes, by: 'ada' } })) }
+  const memory = remembered(['b1'], { confirmation: 'followed' })
+  expect([fence, recovered].map((now) => afterRecovery(now, memory).get('b1')?.confirmation)).toEqual(['followed', 'confirmed'])
+  // An unchanged memory stays the same object, so that no plan pays for a copy.
+  expect(afterRecovery(fence, memory)).toBe(memory)
 })

@@ -57,3 +57,7 @@ test('a writer that was never frozen is not paused', () => {
   expect(after(undefined, primary({}), { ...justConnected, shown: shownWith('dont-care') })).toBeUndefined()
   expect(after(undefined, primary({}), { ...justConnected, usermodeHelper: '/sbin/drbdadm' })).toBeUndefined()
 })
+
+test('a Secondary is never a frozen writer', () => {
+  expect(after(undefined, { ...primary({}), role: 'Secondary' }, justConnected)).toBeUndefined()
+})

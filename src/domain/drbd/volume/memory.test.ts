@@ -1,10 +1,11 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
-import { readingOf } from '../../../../test/support/survivor-views.ts'
+import { readingOf, remembered } from '../../../../test/support/survivor-views.ts'
 import { distrust, isConfirmed, isSameMemory, isTrusted, type Reading, remember } from './memory.ts'
 import { type Connection, connectionStates, type Resource } from '../model.ts'
 import { parseStatus } from '../adapter/status.ts'
+import { AWAY, volumeWith, WRITER } from '../../../../test/support/repair-readings.ts'
 
 const recorded = (name: string): Resource => {
   const [resource] = parseStatus(readFileSync(join(import.meta.dirname, '../fixtures', name), 'utf8'))
@@ -172,4 +173,23 @@ describe('the replica memory', () => {
     expect(isConfirmed(remember(doubted, readingOf(flapped, 11, statedBefore)).get('node-b1'))).toBe(false)
     expect(isConfirmed(remember(doubted, readingOf(flapped, 12)).get('node-b1'))).toBe(true)
   })
+})
+
+test('a diskless peer without freeze mode counts as absent unless it was connected before the replica was lost', () => {
+  const resource = volumeWith({ b1: AWAY, a2: WRITER })
+  const shown = { connections: resource.connections.map(({ peer, peerNodeId }) => ({ peer, peerNodeId, fencing: 'dont-care' })) } as never
+  const absentWith = (connectedAtMs: number) => {
+    const client = remembered(['a2'], { isClient: true, lostAtMs: undefined, connectedAtMs, losses: 0 })
+    const memory = new Map([...remembered(['b1'], { lostAtMs: 100 }), ...client])
+    return remember(memory, readingOf(resource, 300, { shown })).get('b1')?.absentClients
+  }
+  expect([absentWith(50), absentWith(200)]).toEqual([undefined, ['a2']])
+})
+
+test('a peer has noticed the loss only once its report says so', () => {
+  const hasNoticed = (isConnected: boolean) => {
+    const statementOf = () => ({ isConnected, isUpToDate: true, receivedAtMs: 200 })
+    return remember(remembered(['b1']), readingOf(volumeWith({ b1: AWAY }), 300, { statementOf })).get('b1')?.hasPeerNoticed
+  }
+  expect([hasNoticed(true), hasNoticed(false)]).toEqual([false, true])
 })

@@ -18,6 +18,7 @@ import { connectedNodes } from '../site/evidence.ts'
 import { awaitedEntries, isRemovedFrom, ownEntries } from './report.ts'
 import { NEW_VOLUME, type SavedVolume } from './saved-volume.ts'
 import type { PlanFacts } from '../plan/views.ts'
+import { type End, volumeWith } from '../../../../test/support/repair-readings.ts'
 
 const recording = new URL('../fixtures/survivor-secondary.status-9.22.txt', import.meta.url)
 
@@ -251,4 +252,29 @@ test('a fenced peer that this node never had a connection to counts as cut only 
     return entriesOf({ ...replica(), volumes, connections: [] }, fenced, { ...NEW_VOLUME, memory: remembered(['b1']) })[0]?.isCutByForce
   }
   expect([isCut(true), isCut(false)]).toEqual([true, false])
+})
+
+describe('the entry for a connected peer', () => {
+  const entryOf = (resource: Resource, saved: Partial<SavedVolume> = {}, format = 6) =>
+    ownEntries({ resource, shown: undefined, saved: { ...NEW_VOLUME, ...saved }, isDone: true }, true, known(resource), {
+      ...first,
+      format,
+    })[0]
+
+  test('asks for a resync only while the own disk is not UpToDate', () => {
+    const saved = { awaitingResync: new Set(['b1']) }
+    const disks = ['UpToDate', 'Consistent', 'Outdated'] as const
+    expect(disks.map((disk) => entryOf(volumeWith({ b1: {} }, { disk }), saved)?.isPeerSkipped === true)).toEqual([false, true, true])
+    expect(entryOf(volumeWith({ b1: {} }, { disk: 'Outdated' }))?.isPeerSkipped).not.toBe(true)
+  })
+
+  test('says that the peer has missed nothing only if it returned in time', () => {
+    const hasMissedNothing = (b1: End) => entryOf(volumeWith({ b1 }, { role: 'Primary' }))?.repair?.hasMissedNothing
+    expect([hasMissedNothing({}), hasMissedNothing({ signals: { returnedInTime: 1 } as never })]).toEqual([undefined, true])
+  })
+
+  test('has the fields for repairs only in a format that can carry them', () => {
+    const resource = volumeWith({ b1: {} })
+    expect([entryOf(resource)?.repair, entryOf(resource, {}, 2)?.repair]).toEqual([{}, undefined])
+  })
 })

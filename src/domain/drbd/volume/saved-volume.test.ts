@@ -9,6 +9,7 @@ import {
   afterLostWrites,
   afterReading,
   beforeCommand,
+  isInDispute,
   mayTrustReplica,
   NEW_VOLUME,
   type SavedVolume,
@@ -64,4 +65,9 @@ test('a node that consents to its fence does not trust its replicas, although it
   a1.give({ kind: 'leaving', isHostStopping: true }, 1)
   expect(state.epoch.own?.standing).toBe('voting')
   expect(mayTrustReplica(state, true)).toBe(false)
+})
+
+test('a replica is in dispute while it is suspect or differs from another', () => {
+  const changes = [{}, { suspicion: { kind: 'full' } }, { differing: new Set(['b1']) }]
+  expect(changes.map((change) => isInDispute({ ...NEW_VOLUME, ...change } as SavedVolume))).toEqual([false, true, true])
 })

@@ -1,9 +1,11 @@
 import { describe, expect, test } from 'vitest'
-import { exampleInput, exampleLauncher, exampleVolume } from '../../../../test/support/failover-examples.ts'
+import { exampleInput, exampleLauncher, exampleVolume, notReadyNodes } from '../../../../test/support/failover-examples.ts'
 import type { VolumeAttachmentView } from '../../../lib/kubernetes/volumes.ts'
 import { fencedTaint, outOfServiceTaint } from '../fence/taints.ts'
 import type { PlanInput } from './plan-input.ts'
 import { planFailover } from './plan.ts'
+import { followAttachments, unreleasedNodes } from './attachments.ts'
+import type { PodVerdict } from './pod-verdict.ts'
 
 const attachmentOf = (persistentVolume: string, more: Partial<VolumeAttachmentView> = {}): VolumeAttachmentView => ({
   uid: `va-${persistentVolume}`,
@@ -84,4 +86,32 @@ describe('a VolumeAttachment of a fenced node', () => {
     const plan = planFailover({ ...held, dataGate: () => ({ isOpen: false, reason: 'stale' }) })
     expect(plan.status.volumeAttachments).toEqual([])
   })
+})
+
+test.each<readonly [string, PodVerdict['kind'], boolean, number]>([
+  ['is about to be deleted', 'ready', false, 1],
+  ['waits only for finalizers', 'stuck', false, 1],
+  ['waits until its volume can be attached', 'ready', true, 0],
+  ['waits for its proof', 'waiting', false, 0],
+])('whether the attachment is followed if its pod %s', (_, kind, isDeferred, count) => {
+  const input = inputOf({ volumeAttachments: [attachmentOf('pv-db')], volumes: volumesOf(['db', 'ReadWriteOnce']) })
+  const verdict = { kind, isDeferred, pod: exampleLauncher('db') } as PodVerdict
+  expect(followAttachments(input, [verdict], () => 0).left).toHaveLength(count)
+})
+
+test('the attachment of a deleted Node waits for its driver, and not for a taint', () => {
+  const input = exampleInput({ snapshot: { nodes: new Map(), volumeAttachments: [attachmentOf('pv-db')] } })
+  expect(followAttachments(input, [], () => 0).left).toMatchObject([{ reason: expect.stringContaining('linstor has not detached') }])
+})
+
+test.each<readonly [boolean, PodVerdict['kind'], readonly string[]]>([
+  [true, 'ready', ['b1']],
+  [true, 'stuck', ['b1']],
+  [true, 'skipped', []],
+  [false, 'ready', []],
+])('with in-tree volumes: %s, and a pod that is %s, the kubelets of %j have a volume to release', (hasInTreeVolumes, kind, names) => {
+  const nodes = new Map([...notReadyNodes].map(([name, node]) => [name, { ...node, ...(hasInTreeVolumes && { hasInTreeVolumes }) }]))
+  const verdict = { kind, pod: exampleLauncher('db'), classified: { unknownClaims: ['db'] } } as unknown as PodVerdict
+  const none = { left: [], isBeforeDeadline: false }
+  expect(unreleasedNodes(exampleInput({ snapshot: { nodes } }), new Set(['b1']), [verdict], none)).toEqual(names)
 })

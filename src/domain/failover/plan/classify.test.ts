@@ -15,6 +15,7 @@ import type { ProofAnswer } from '../fence/proofs.ts'
 import { classifyPods } from './classify.ts'
 import type { PlanInput } from './plan-input.ts'
 import { type Plan, planFailover } from './plan.ts'
+import type { Snapshot } from './snapshot.ts'
 
 const never: ProofAnswer = { isProved: false, reason: 'no watchdog' }
 const deleted = (plan: Plan): readonly string[] =>
@@ -202,5 +203,51 @@ describe('a pod without volumes', () => {
     expect(deleted(planned(never))).toEqual([])
     expect(deleted(planned({ isProved: true, proof: { kind: 'killed' } }))).toEqual(['web-0'])
     expect(deleted(planned(never))).toEqual([])
+  })
+})
+
+describe('the classes of the pods of one snapshot', () => {
+  const classified = (snapshot: Partial<Snapshot>) => classifyPods(exampleInput({ vms: ['db'], snapshot }).snapshot, defaultFailoverConfig)
+  const withInstance = (more: Parameters<typeof exampleVmi>[1]) => ({ vmis: new Map([['apps/db', exampleVmi('db', more)]]) })
+
+  test('a launcher is no migration target while its instance names no node', () => {
+    expect(classified(withInstance({ nodeName: '' }))).toMatchObject([{ podClass: 'launcher' }])
+  })
+
+  test('an unchanged launcher follows a change of its instance', () => {
+    const pods = [exampleLauncher('db')]
+    expect(classified({ pods })).toMatchObject([{ podClass: 'launcher' }])
+    expect(classified({ pods, ...withInstance({ nodeName: 'a1' }) })).toMatchObject([{ podClass: 'migration-target' }])
+  })
+
+  test('a hot-plug pod does not have the other disks of its instance', () => {
+    const pods = [exampleLauncher('db'), examplePod('plug', { owner: { kind: 'Pod', name: 'launcher-db', uid: 'uid-launcher-db' } })]
+    const [launcher, plug] = classified({ pods, volumes: exampleVolumes('db', 'logs'), ...withInstance({ claims: ['db', 'logs'] }) })
+    expect([launcher?.volumes.length, plug?.volumes.length]).toEqual([2, 0])
+  })
+
+  test('a pending hot-plugged claim counts once a pod of its own namespace has it', () => {
+    const instance = withInstance({ claims: ['db', 'new'], hotplug: { claims: ['new'], pendingClaims: ['new'] } as never })
+    const unknownWith = (namespace: string) => {
+      const user = examplePod('user', { namespace, volumes: [{ kind: 'claim', claim: 'new', isReadOnly: false }] })
+      return classified({ pods: [exampleLauncher('db'), user], ...instance })[0]?.unknownClaims.length
+    }
+    expect([unknownWith('apps'), unknownWith('other')]).toEqual([1, 0])
+  })
+
+  test('a pod with the hot-plug label needs a proof even for a read-only mount', () => {
+    const volumes = [{ kind: 'claim', claim: 'db', isReadOnly: true }] as const
+    const pods = [examplePod('plug', { volumes, labels: { 'kubevirt.io': 'hotplug-disk' } }), examplePod('reader', { volumes })]
+    expect(classified({ pods }).map(({ proofNeeded }) => proofNeeded.kind !== 'none')).toEqual([true, false])
+  })
+
+  test('a control selector with a namespace matches only there', () => {
+    const pods = ['kube-system', 'apps'].map((namespace) => examplePod(namespace, { namespace, labels: { 'k8s-app': 'kube-dns' } }))
+    expect(classified({ pods }).map(({ podClass }) => podClass === 'control')).toEqual([true, false])
+  })
+
+  test('a mirror pod is never deleted', () => {
+    const pods = [examplePod('etcd', { annotations: { 'kubernetes.io/config.mirror': 'hash' } })]
+    expect(classified({ pods })[0]?.skipped).toContain('a static pod')
   })
 })

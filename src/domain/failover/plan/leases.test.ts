@@ -2,6 +2,7 @@ import { describe, expect, test } from 'vitest'
 import { exampleInput, examplePod } from '../../../../test/support/failover-examples.ts'
 import { leasesOfNodes } from './leases.ts'
 import { planFailover } from './plan.ts'
+import { emptyFenceStatus } from '../fence/fence.ts'
 
 const lease = (name: string, holder: string, namespace = 'kube-system') => ({
   uid: name,
@@ -73,4 +74,17 @@ describe('the Lease of a fenced holder that may still run', () => {
   test('is kept if it was renewed, or states no duration', () => {
     expect([planAt(15_000, '2').releases, planAt(60_000, '1', 0).releases]).toEqual([[], []])
   })
+})
+
+test('a recorded Lease of a node outside the fence is not released', () => {
+  const released = (node: string): number => {
+    const leases = [{ namespace: 'kube-system', name: 'kcm', holder: `${node}_5f`, node, released: false }]
+    const off = { isProved: true, proof: { kind: 'power' } } as const
+    const input = exampleInput({
+      snapshot: { recorded: { ...emptyFenceStatus, leases } },
+      proofs: { node: () => off, workload: () => off },
+    })
+    return planFailover(input).stages.flatMap(({ steps }) => steps.filter(({ kind }) => kind === 'release-lease')).length
+  }
+  expect([released('b1'), released('c1')]).toEqual([1, 0])
 })

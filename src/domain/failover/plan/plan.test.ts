@@ -18,6 +18,7 @@ import type { ProofAnswer } from '../fence/proofs.ts'
 import type { PlanInput } from './plan-input.ts'
 import { type Plan, planFailover } from './plan.ts'
 import type { Step } from './steps.ts'
+import { OPT_OUT_ANNOTATION } from '../fence/names.ts'
 
 const steps = (plan: Plan): readonly Step[] => plan.stages.flatMap((stage) => stage.steps)
 const deleted = (plan: Plan): readonly string[] => steps(plan).flatMap((step) => (step.kind === 'delete-pod' ? [step.pod.name] : []))
@@ -325,4 +326,16 @@ describe('a plan', () => {
     expect(planFailover({ ...input, snapshot: { ...input.snapshot, recorded: status }, isoTime: 'later' }).status).toEqual(status)
     expect(exampleFence.nodes).toHaveLength(2)
   })
+})
+
+test('a launcher is blocked if another pod of its VM must stay', () => {
+  const target = exampleLauncher('db', { uid: 'target', name: 'target', nodeName: 'b2', annotations: { [OPT_OUT_ANNOTATION]: 'true' } })
+  const { verdicts } = planFailover(exampleInput({ vms: ['db'], snapshot: { pods: [exampleLauncher('db'), target] } }))
+  expect(verdicts.map(({ kind }) => kind)).toEqual(['blocked', 'skipped'])
+})
+
+test('a VM counts as ordered while only finalizers keep its pod', () => {
+  const pods = [exampleLauncher('db', { isTerminating: true, deletionGracePeriodSeconds: 0, finalizers: ['example.com/backup'] })]
+  const { verdicts, status } = planFailover(exampleInput({ vms: ['db'], snapshot: { pods } }))
+  expect([verdicts[0]?.kind, status.workloads[0]?.state]).toEqual(['stuck', 'ordered'])
 })

@@ -52,3 +52,9 @@ test('a VM whose proof comes first does not overtake those of higher priority be
   const input = { ...lost, proofs: { ...lost.proofs, workload } }
   expect([deleted(input), deleted(afterLimit(input))]).toEqual([[], ['launcher-app']])
 })
+
+test('a VM whose proof is late does not delay those of higher priority', () => {
+  const workload: PlanInput['proofs']['workload'] = (_, resources) =>
+    resources.includes('drbd-app') ? { isProved: false, reason: 'not yet' } : { isProved: true, proof: { kind: 'storage' } }
+  expect(deleted({ ...lost, proofs: { ...lost.proofs, workload } })).toEqual(['launcher-db', 'launcher-dns'])
+})

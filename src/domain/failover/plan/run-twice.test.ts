@@ -3,6 +3,7 @@ import { expect, test } from 'vitest'
 import { exampleInput, exampleRecord, exampleVmi } from '../../../../test/support/failover-examples.ts'
 import type { ProofAnswer } from '../fence/proofs.ts'
 import { planFailover } from './plan.ts'
+import { mayRunTwice } from './run-twice.ts'
 
 const never: ProofAnswer = { isProved: false, reason: 'no watchdog' }
 
@@ -28,4 +29,10 @@ test('no operator is called if its storage is frozen, its node has stopped, or a
   for (const status of [statusAfter(never, cut), statusAfter({ isProved: true, proof: { kind: 'killed' } })])
     expect(status).toMatchObject({ operator: { next: '' }, workloads: [{ state: 'running', newNode: 'a1' }] })
   expect(statusAfter({ ...never, readyInMs: 9_000 })).toMatchObject({ operator: { next: '' }, workloads: [{ state: 'moved' }] })
+})
+
+test('a VM cannot run twice if its proof was recorded, or its node is not in the fence', () => {
+  const input = exampleInput({ vms: ['one'], proofs: { node: () => never, workload: () => never } })
+  const records = [{ proof: '' }, { proof: 'storage' }, { proof: '', node: 'c1' }] as const
+  expect(records.map((change) => mayRunTwice(input, exampleRecord('one', change)))).toEqual([true, false, false])
 })

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest'
 import { defaultFailoverConfig, exampleRecord, exampleVm, exampleVmi } from '../../../../test/support/failover-examples.ts'
 import type { VirtualMachineInstanceView, VirtualMachineView } from '../../../lib/kubernetes/kubevirt.ts'
 import type { VmRecord } from '../fence/fence.ts'
-import { advanceVm, type Fate, touchText } from './vm.ts'
+import { advanceVm, creationObstacle, type Fate, judgeVm, touchText } from './vm.ts'
 
 const failed = exampleVmi('one', { phase: 'Failed' })
 function follow(
@@ -190,5 +190,28 @@ describe('a VM whose pods were cleared', () => {
         },
       ),
     )
+  })
+})
+
+describe('the fate of a VM that is only reported', () => {
+  const seen = (vmi: Partial<VirtualMachineInstanceView>) => ({ vm: exampleVm('one'), vmi: exampleVmi('one', vmi), fencedNodes: ['b1'] })
+
+  test('is not Running in a post-copy migration to a fenced node', () => {
+    const codes = ['a2', 'b1'].map((postCopyNode) => judgeVm(exampleRecord('one'), seen({ nodeName: 'a1', postCopyNode })).code)
+    expect(codes).toEqual(['Running', 'Starting'])
+  })
+
+  test('stays off as recorded, until a new instance starts', () => {
+    const codeWith = (vmi: Partial<VirtualMachineInstanceView>) => judgeVm(exampleRecord('one', { state: 'skipped' }), seen(vmi)).code
+    expect([codeWith({ uid: 'new', phase: 'Failed' }), codeWith({ uid: 'new', phase: 'Scheduling' })]).toEqual(['OptedOut', 'Starting'])
+  })
+
+  test('is Starting if its record says that it ran, and its instance is on a fenced node', () => {
+    expect(judgeVm(exampleRecord('one', { state: 'running', newNode: 'b1' }), seen({})).code).toBe('Starting')
+  })
+
+  test('has no obstacle to its creation once the new instance exists', () => {
+    const obstacleWith = (uid: string) => creationObstacle(exampleRecord('one'), seen({ uid, finalizers: ['kubevirt.io/foreground'] }))
+    expect([obstacleWith('vmi-one'), obstacleWith('new')]).toEqual([expect.stringContaining('finalizers'), undefined])
   })
 })
