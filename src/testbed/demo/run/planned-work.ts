@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { DEMO_NAMESPACE } from '../../stand-ins/cluster/fixtures.ts'
 import { MIGRATION_ANNOTATION, MIGRATION_FAILURE } from '../../stand-ins/cluster/node/live-migration.ts'
 import { amend, readAll, type VirtualMachineInstance } from '../../stand-ins/cluster/objects.ts'
+import { describeFinding } from '../../stand-ins/observer/judge.ts'
 import { standstills } from '../../stand-ins/observer/standstill.ts'
 import { monotonicMs } from '../../stand-ins/storage/replica.ts'
 import { type Controls, returningVms, runCommand, type Scenario } from './controls.ts'
@@ -117,8 +118,7 @@ export const plannedMaintenance: Scenario = {
   run: maintainRoomB,
 }
 
-/** A drill: a room consents to its fence. */
-/** Ends when room B has returned. @returns the VMs that ran there */
+/** A drill, in which room B consents to its fence, until that room has returned. @returns the VMs that ran there */
 export async function passDrill(controls: Controls): Promise<ReadonlySet<string>> {
   const running = controls.writing()
   const nodes = nodesIn(controls, B)
@@ -141,6 +141,9 @@ async function drillRoomB(controls: Controls): Promise<void> {
   removeAffinities(controls)
   const nodes = nodesIn(controls, B)
   const lost = await passDrill(controls)
+  // No VM may have ended in room A so far. The migrations below end their sources there.
+  const { demo } = controls
+  for (const finding of demo.rooms.observer.judge({ healthyNodes: new Set(roomA(demo)) })) controls.wrong(describeFinding(finding))
   await rebalance(controls)
   const atHome = (): boolean => returningVms(controls, lost).every((vm) => vmsOn(controls, new Set(nodes)).has(vm))
   await controls.until('the VMs of room B to write there again', atHome, RECOVERY_TIMEOUT_MS)
@@ -148,6 +151,5 @@ async function drillRoomB(controls: Controls): Promise<void> {
 
 export const roomDrill: Scenario = {
   description: 'an operator drills the loss of room B: it consents, its VMs run in room A, it comes back by itself, and they return',
-  untouched: roomA,
   run: drillRoomB,
 }
