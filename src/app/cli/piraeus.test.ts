@@ -56,7 +56,9 @@ const withStatus =
 test('freeze mode and the removal of the HA controller are printed once all agents are armed', async () => {
   const { code, output, notes } = await printed()
   expect(code).toBe(0)
-  expect(output).toMatch(/resource-and-stonith[^]*ping-int[^]*value: "off"\n\+ {2}highAvailabilityController:\n\+ {4}enabled: false\n$/)
+  expect(output).toMatch(
+    /resource-and-stonith[^]*ping-int[^]*value: "off"\n.*on-suspended-primary-outdated\n.*value: disconnect\n\+ {2}highAvailabilityController:\n\+ {4}enabled: false\n$/,
+  )
   expect(notes).toMatch(/Freeze mode replaces[^]*roomfence piraeus -o yaml \| kubectl apply -f -/)
 })
 
