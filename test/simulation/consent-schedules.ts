@@ -6,7 +6,7 @@ const shutDown = (target: string): Fault => ({ kind: 'shutdown', target, backMs:
 const restart = (target: string): Fault => ({ kind: 'crash', target, backMs: 10 })
 
 /**
- * Only a1 hears the consent of b1, and can do nothing with it then. The shutdown is aborted: b1 is acked by all others again. Then a1 is back among them, and
+ * Only a1 hears the consent of b1, and can do nothing with it then. The shutdown is aborted: b1 is acked by all others again, and restarts its VM. Then a1 is back among them, and
  * b1 is alone.
  */
 export const shutdownAborted: DirectedSchedule = (seed) =>
@@ -16,7 +16,7 @@ export const shutdownAborted: DirectedSchedule = (seed) =>
       [5_000, ...cut('a1', 'a2', 'b2', 'witness'), ...cut('b1', 'a2', 'b2')],
       [5_020, shutDown('b1')],
       [5_500 + 20 * seed, restart('b1'), ...cut('b1', 'a1'), ...mend('b1', 'a2', 'b2')],
-      [6_800, ...mend('a1', 'a2', 'b2', 'witness'), ...cut('b1', 'a', 'b2', 'witness', 'api')],
+      [7_300, ...mend('a1', 'a2', 'b2', 'witness'), ...cut('b1', 'a', 'b2', 'witness', 'api')],
     ],
     untilMs: 14_000,
   })

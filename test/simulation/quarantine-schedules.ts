@@ -17,18 +17,20 @@ export const quarantineWhileStopped: DirectedSchedule = (seed) => {
 }
 
 /**
- * Room b is un-fenced, and starts a bound pod paused. a2 has not learned that, and moves the pod to a3, whose DRBD does not reach room b.
- * Room b loses the API server, and must not thaw the pod after its quarantine.
+ * Room b is un-fenced and reboots, so it starts a bound pod paused. a2 has not learned that, and moves the pod to a3, whose DRBD
+ * does not reach room b. Room b loses the API server, and must not thaw the pod after its quarantine.
  */
 export const quarantineWithoutApi: DirectedSchedule = (seed) => {
   const story = quarantineUnheard(seed)
   const more: readonly Planned[] = [
     { atMs: 14_600, fault: cut('a3', 'b', 1) },
+    { atMs: 15_150, fault: { kind: 'power-off', target: 'b' } },
+    { atMs: 15_160, fault: { kind: 'power-on', target: 'b' } },
     { atMs: 16_600, fault: { kind: 'heal', between: ['a3', 'api'] } },
   ]
   return {
     ...story,
-    options: { ...story.options, nodesOfRooms: [3, 2], paths: 2, vms: 12 },
+    options: { ...story.options, nodesOfRooms: [3, 2], paths: 2, vms: 12, rebootMs: [10, 20] },
     planned: [...story.planned, ...more].toSorted((a, b) => a.atMs - b.atMs),
     strikes: [...story.strikes, { moment: 'decided', nth: 2, fault: cut('a2', 'a3') }],
   }

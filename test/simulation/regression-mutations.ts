@@ -1,4 +1,5 @@
 import { edit } from '../support/mutation.ts'
+import { cut, mend, scheduleOf } from './directed-schedules.ts'
 import { type DirectedMutation, reordered } from './mutant.ts'
 import { rememberedAs } from './remembered.ts'
 import { disklessBetweenReplicas, oldPrimaryOfLastRoom, skippedDuringRestart } from './storage-schedules.ts'
@@ -115,7 +116,19 @@ export const regressionMutations: readonly DirectedMutation[] = [
     name: 'a running failover keeps a node that was un-fenced before the others',
     edits: [edit('app/agent/fences/failovers.ts#Failovers', "one.standing !== 'fenced'", 'false')],
     caughtBy: 'P1 single writer',
-    ...replayed('array 48002707'),
+    // The delete is refused until b1 runs its VM again, and no watch shows the un-fence.
+    // The kill of b2, which stays fenced, still gives that VM a storage proof.
+    schedule: (seed) =>
+      scheduleOf(seed, {
+        options: { vms: 1, storage: { volumes: [{ home: 'b1', replicas: ['a1', 'b1', 'b2'] }], hasQuorum: false, upMs: [0, 0] } },
+        planned: [
+          [7_000, { kind: 'refuse-deletes', forMs: 14_000 }, ...cut('b', 'a', 'witness')],
+          [11_000, ...mend('b', 'a', 'witness')],
+          [13_000, { kind: 'hang-watches', forMs: 19_000 }, { kind: 'unfence', target: 'b1' }],
+        ],
+        untilMs: 32_000,
+        isLeftUnrepaired: true,
+      }),
   },
   {
     name: 'a failover waits out its back-off although the API server is back',
