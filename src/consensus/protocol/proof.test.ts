@@ -366,10 +366,9 @@ describe('the doors of a fence', () => {
 
   it('are asked for until they are a majority of the former votes too', () => {
     const made = agent('a1', { nowMs: 1_000 })
-    const lost = fencing(fence, 'b2')
-    for (const membership of [fence, lost]) made.hear('a2', { kind: 'learn', membership }, 1_100)
-    fenceOf(made.state, b1).witnessDoorAtMs = 1_100
-    for (const name of ['a1', 'a2']) addDoors(made.state, voter(name), [door, { ...door, node: b2, isOfFormerVotes: true }], 1_200)
+    const lost = fencing(witnessOut, 'b2')
+    for (const membership of [witnessOut, lost]) made.hear('a2', { kind: 'learn', membership }, 1_100)
+    for (const name of ['a1', 'a2']) addDoors(made.state, voter(name), [{ ...door, node: b2, isOfFormerVotes: true }], 1_200)
     expect(wantsDoors(made.state)).toBe(true)
     fenceOf(made.state, b2).witnessDoorAtMs = 1_100
     expect(wantsDoors(made.state)).toBe(false)
@@ -378,7 +377,8 @@ describe('the doors of a fence', () => {
   it('are judged with the timings of their own fence', () => {
     const slow = { ...agent('a1').state.timings, permitMs: 60_000 }
     const earlier = fencing(first, 'b2')
-    const { state } = agent('a1', { durable: { membership: fencing({ ...earlier, proofTimes: slow }, 'b1') } })
+    const membership = { ...fencing({ ...earlier, proofTimes: slow }, 'b1'), proofTimes: agent('a1').state.timings }
+    const { state } = agent('a1', { durable: { membership } })
     for (const name of ['a1', 'a2']) addDoors(state, voter(name), [door], NOW)
     fenceOf(state, b1).witnessDoorAtMs = NOW
     expect(nodeProof(state, b1, NOW)).toMatchObject({ readyAtMs: NOW + silentAfterMs(slow, 5_000) })

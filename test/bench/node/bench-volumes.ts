@@ -46,6 +46,7 @@ const TIMEOUT_MS = 120_000
 
 /** Loaded into the agent. Each SIGUSR2 starts or ends a CPU profile. */
 const profiler = (prefix: string): string => `
+import { writeFileSync } from 'node:fs'
 import { Session } from 'node:inspector'
 const session = new Session()
 const phases = ['idle', 'takeover']

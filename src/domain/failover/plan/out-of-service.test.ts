@@ -7,6 +7,7 @@ import {
   examplePod,
   exampleVolume,
   exampleVolumes,
+  notReadyNodes,
 } from '../../../../test/support/failover-examples.ts'
 import type { PodView } from '../../../lib/kubernetes/pod.ts'
 import type { ProofAnswer } from '../fence/proofs.ts'
@@ -15,6 +16,7 @@ import type { PlanInput } from './plan-input.ts'
 import { type Plan, planFailover } from './plan.ts'
 import type { Snapshot } from './snapshot.ts'
 import type { Step } from './steps.ts'
+import { OUT_OF_SERVICE_TAINT_KEY } from '../fence/names.ts'
 
 const steps = (plan: Plan): readonly Step[] => plan.stages.flatMap((stage) => stage.steps)
 const deleted = (plan: Plan): readonly string[] => steps(plan).flatMap((step) => (step.kind === 'delete-pod' ? [step.pod.name] : []))
@@ -200,4 +202,30 @@ describe('a VM with pods on two nodes', () => {
     )
     expect(outOfService(planFailover(input({ tolerations: immune })))).toEqual(['b1'])
   })
+})
+
+test('a pod that only waits for finalizers does not keep its node in service', () => {
+  const pods = [exampleLauncher('db', { isTerminating: true, deletionGracePeriodSeconds: 0, finalizers: ['example.com/backup'] })]
+  const { stages } = planFailover(exampleInput({ vms: ['db'], snapshot: { pods, nodes: notReadyNodes } }))
+  expect(stages.flatMap((stage) => stage.steps.map(({ key }) => key))).toContain(`taint b1 ${OUT_OF_SERVICE_TAINT_KEY}`)
+})
+
+test('only a pod that may stay for long is made immune', () => {
+  const isMadeImmune = (answer: ProofAnswer): boolean => {
+    const proofs = { node: () => answer, workload: () => answer }
+    const input = exampleInput({
+      vms: ['db'],
+      proofs,
+      snapshot: { nodes: notReadyNodes },
+      nowMs: 10_000,
+      sinceMs: new Map([['first proofs', 0]]),
+    })
+    return planFailover(input).stages.some((stage) => stage.steps.some(({ key }) => key.startsWith('tolerate ')))
+  }
+  const pending = { isProved: false, reason: 'not yet' } as const
+  expect([pending, { ...pending, readyInMs: 1_000 }, { isProved: true, proof: { kind: 'killed' } } as const].map(isMadeImmune)).toEqual([
+    true,
+    false,
+    false,
+  ])
 })

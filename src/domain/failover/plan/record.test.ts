@@ -1,6 +1,13 @@
 /** What is kept of a fence when several hands write its record, or when the API server was set back in time. */
 import { describe, expect, test } from 'vitest'
-import { exampleInput, exampleLauncher, exampleRecord, exampleVm, exampleVmi } from '../../../../test/support/failover-examples.ts'
+import {
+  exampleInput,
+  exampleLauncher,
+  examplePod,
+  exampleRecord,
+  exampleVm,
+  exampleVmi,
+} from '../../../../test/support/failover-examples.ts'
 import type { VirtualMachineInstanceView } from '../../../lib/kubernetes/kubevirt.ts'
 import type { PodView } from '../../../lib/kubernetes/pod.ts'
 import { mergeStatus } from '../fence/merge-records.ts'
@@ -92,4 +99,26 @@ describe('a workload that had settled', () => {
     const plan = planFailover({ ...input, snapshot: { ...snapshot, pods: [], recorded: status({ workloads: [before] }) } })
     expect(plan.status.workloads).toEqual([before])
   })
+})
+
+test('only an instance without a VirtualMachine is recorded with its set', () => {
+  const setOf = (kind: string) => {
+    const vmis = new Map([['apps/db', exampleVmi('db', { owner: { kind, name: 'db', uid: 'owner' } })]])
+    return planFailover(exampleInput({ vms: ['db'], snapshot: { vmis } })).status.workloads[0]?.set
+  }
+  expect([setOf('VirtualMachine'), setOf('VirtualMachineInstanceReplicaSet')]).toEqual([undefined, 'owner'])
+})
+
+test('a settled workload stays settled while only finalizers keep its old pod', () => {
+  const pods = [
+    examplePod('db', {
+      owner: { kind: 'StatefulSet', name: 'db', uid: 'set' },
+      isTerminating: true,
+      deletionGracePeriodSeconds: 0,
+      finalizers: ['x'],
+    }),
+  ]
+  const workloads = [exampleRecord('db', { kind: 'Pod', uid: 'uid-db', state: 'cleared' })]
+  const plan = planFailover(exampleInput({ snapshot: { pods, recorded: { ...emptyFenceStatus, workloads } } }))
+  expect(plan.status.workloads).toMatchObject([{ state: 'cleared' }])
 })
