@@ -50,7 +50,7 @@ test('a frozen diskless writer reconnects a replica that DRBD has closed, once t
   }
   const withDisk = { volumes: [{ diskState: 'UpToDate', isClient: false }] }
   const toClient = { connections: [{ ...connections[0], volumes: [{ peerDiskState: 'DUnknown', isPeerClient: true }] }] }
-  expect([reconnects(true), reconnects(true, toClient)]).toEqual([true, false])
+  expect([reconnects(true), reconnects(true, toClient), reconnects(true, { role: 'Secondary' })]).toEqual([true, false, false])
   expect([reconnects(false), reconnects(true, { suspended: { fencing: false } }), reconnects(true, withDisk)]).toEqual([
     false,
     false,

@@ -193,3 +193,16 @@ test('a peer has noticed the loss only once its report says so', () => {
   }
   expect([hasNoticed(true), hasNoticed(false)]).toEqual([false, true])
 })
+
+test('a peer’s freeze mode is remembered only if it states it, and this node may trust its replica', () => {
+  const isRemembered = (hasFreezeMode: boolean, mayTrust: boolean) => {
+    const statementOf = () => ({ isConnected: true, isUpToDate: true, hasFreezeMode, receivedAtMs: Infinity })
+    return remember(new Map(), readingOf(volumeWith({ b1: {} }), 0, { statementOf, mayTrust })).get('b1')?.hasPeerFreezeMode
+  }
+  expect([isRemembered(true, true), isRemembered(false, true), isRemembered(true, false)]).toEqual([true, undefined, undefined])
+})
+
+test('a connection that was up before this process began does not count as new', () => {
+  const restored = remembered(['b1'], { lostAtMs: undefined, connectedAtMs: undefined })
+  expect(remember(restored, readingOf(volumeWith({ b1: {} }), 300)).get('b1')?.connectedAtMs).toBe(-Infinity)
+})

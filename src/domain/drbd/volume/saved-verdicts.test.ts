@@ -103,3 +103,12 @@ test('the last ack that was saved for an earlier fence does not count for the cu
   expect(keptFor(membership.epoch)).toEqual({ atMs: 100, isWhole: true })
   expect(keptFor(fence.epoch)).toEqual({ atMs: 9_000, isWhole: false })
 })
+
+test('a verdict becomes current only after each connected member has reported', () => {
+  const kindWith = (peer: string) => {
+    const resource = { ...withMirror, connections: [{ ...mirror, peer }] } as Resource
+    return after(undefined, { resource, memory: remembered([peer]), reportOf: () => undefined })?.kind
+  }
+  expect(kindWith('a2')).not.toBe('current')
+  expect(kindWith('no-member')).toBe('current')
+})

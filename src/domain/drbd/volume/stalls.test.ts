@@ -52,3 +52,7 @@ test('lasting marks show a difference, which a reconnect does not end and a copy
   ])
   expect([differs(true, withB1({ losses: 1 }), 0), differs(true, withB1({ resyncs: 1 }), 0)]).toEqual([true, false])
 })
+
+test('a replica that waits for a resync is stuck although a third one is away', () => {
+  expect(reconnects(volumeWith({ b1: {}, b2: AWAY, a2: WRITER }, { disk: 'Inconsistent' }), 10_000)).toBe(true)
+})

@@ -4,6 +4,7 @@ import { fileOf, rebooted, restarted, savedIn } from '../../../../test/support/d
 import { remembered } from '../../../../test/support/survivor-views.ts'
 import { accusedInFull } from './accusations.ts'
 import { NEW_VOLUME, type SavedVolume } from './saved-volume.ts'
+import { repairAsJson } from './state-file-repair.ts'
 
 interface File {
   readonly ends: Record<string, Record<string, object>>
@@ -50,4 +51,13 @@ test('a new process does not rely on marks, and a new boot not on a copy', () =>
     'full',
   ])
   expect([...(restarted(marks).memory?.keys() ?? [])]).toEqual(['a1'])
+})
+
+test('the file names the awaited resyncs, and holds no empty list', () => {
+  expect(JSON.stringify(repairAsJson({ ...known, suspicion: { kind: 'full' } }))).not.toContain('[]')
+  expect(JSON.stringify(repairAsJson({ ...known, awaitingResync: new Set(['a1']) }))).toContain('["a1"]')
+})
+
+test('a diskless peer is still known as diskless after a restart', () => {
+  expect(savedIn(fileOf({ ...NEW_VOLUME, memory: remembered(['a2'], { isClient: true }) })).memory?.get('a2')?.isClient).toBe(true)
 })

@@ -153,3 +153,16 @@ describe('a suspicion that needs a full copy', () => {
     expect([back({}), back({ fullCopyBegan: 1, last: 1 })]).toEqual(['full', 'copying'])
   })
 })
+
+test('a running resync from a suspect replica spoils only a copy that still has blocks to fetch', () => {
+  const target = (outOfSyncKib: number) =>
+    volumeWith({ a1: { replicationState: 'SyncTarget', outOfSyncKib }, a2: WRITER }, { disk: 'Inconsistent' })
+  const after = (before: Suspicion | undefined, kib: number) => next(before, target(kib), { previous: target(kib) }, ['a1'])
+  expect([after(copying, 4), after(copying, 0), after(undefined, 4)]).toEqual(['full', 'copying', undefined])
+})
+
+test('the only replica of a writer is above suspicion only if an earlier reading shows that it was not resynced', () => {
+  const alone = volumeWith({ a2: WRITER })
+  const kinds = [alone, { ...alone, resyncs: 1 }, undefined].map((previous) => next(undefined, risen({}), { previous }))
+  expect(kinds.map((kind) => kind !== undefined)).toEqual([false, true, true])
+})

@@ -9,6 +9,8 @@ import { parseShow } from '../adapter/show.ts'
 import { parseStatus } from '../adapter/status.ts'
 import type { SurvivorView } from '../plan/survivor-view.ts'
 import { doubtAboutData, planSurvivor } from '../plan/survivor.ts'
+import { volumeWith } from '../../../../test/support/repair-readings.ts'
+import { judgeReplica } from './verdict.ts'
 
 const printed = (name: string): string => readFileSync(join(import.meta.dirname, '../fixtures', `${name}.txt`), 'utf8')
 function made(name: string): Resource {
@@ -304,4 +306,13 @@ describe('a diskless writer', () => {
   test('is not thawed without the proof that allows a start elsewhere', () => {
     expect(planSurvivor({ ...view, goodReplicas: new Set(['a1']), statedFreezeMode: new Set() }).kind).toBe('wait')
   })
+})
+
+test('a replica beside a failed disk that may have newer data is current only while it is written', () => {
+  const kindOf = (role: 'Primary' | 'Secondary') => {
+    const view = quietView(volumeWith({ b1: { peerDiskState: 'Diskless' } }, { role }), undefined)
+    return judgeReplica({ ...view, detached: new Set(['b1']), memory: remembered(['b1'], { confirmation: 'none' }) })
+  }
+  expect(kindOf('Secondary')).toMatchObject({ kind: 'unknown', doubt: { reason: expect.stringContaining('has failed') } })
+  expect(kindOf('Primary').kind).toBe('current')
 })
