@@ -201,7 +201,9 @@ export function withChanges(
   if ((collected.changedAt ?? collected.sequence) >= sequence) return reports
   if (collected.sequence !== base || collected.epoch !== epoch || collected.pages.includes(undefined)) return undefined
   const unchanged = collected.pages.flatMap((page = []) => page.filter(({ resource }) => entriesFor(changed, resource).length === 0))
-  const entries = [...unchanged, ...changed]
+  const [before, merged] = [reports.complete.get(sender.node)?.entries, [...unchanged, ...changed]]
+  // An unchanged report stays the same object, so what was derived from it stays valid.
+  const entries = before?.length === merged.length && merged.every((entry, index) => entry === before[index]) ? before : merged
   return {
     complete: new Map(reports.complete).set(sender.node, { incarnation: sender.incarnation, epoch, entries, receivedAtMs: nowMs }),
     partial: new Map(reports.partial).set(sender.node, { ...collected, changedAt: sequence }),

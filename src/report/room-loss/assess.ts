@@ -225,8 +225,17 @@ export function volumesWithoutReplica({ self, durable }: State, volumes: LossFac
   return new Map(rooms.map(([room, members]) => [room, withoutReplicaOn(members, self.node, volumes).length]))
 }
 
+type Reports = readonly (readonly StorageEntry[] | undefined)[]
+
+/** By room. Conditions are judged every few seconds, and an unchanged report stays the same object. */
+const lastReplicasSeen = new WeakMap<Membership, Map<string, { readonly reports: Reports; readonly resources: readonly string[] }>>()
+
 /** Every node's report counts, because a diskless writer may depend on this room from another one. */
-function onlyHere({ membership, lost, remaining, idle, reported = () => undefined }: Loss): Found {
+function neededLastReplicas({ membership, room, lost, remaining, reported = () => undefined }: Loss): readonly string[] {
+  const reports = membership.members.map(({ node }) => reported(node))
+  const byRoom = lastReplicasSeen.get(membership)
+  const seen = byRoom?.get(room)
+  if (seen?.reports.every((report, index) => report === reports[index])) return seen.resources
   const stays = new Set(namesOf(remaining))
   const ends = [...lost, ...remaining].flatMap(({ node }) => reported(node) ?? [])
   // No VM waits for an unused volume that has no replica elsewhere by design.
@@ -234,8 +243,16 @@ function onlyHere({ membership, lost, remaining, idle, reported = () => undefine
     isPrimary || (stays.has(peer) && (isPeerSkipped || verdict?.isPeerClient === false))
   const needed = new Set(ends.filter(isNeeded).map(({ resource }) => resource))
   const leaving = lost.map(({ node }) => node)
-  const last = lastReplicasInLoss(membership, leaving, reported).filter((resource) => needed.has(resource) && !idle.has(resource))
-  const silent = ends.length > 0 ? leaving.filter((node) => reported(node) === undefined) : []
+  const resources = lastReplicasInLoss(membership, leaving, reported).filter((resource) => needed.has(resource))
+  lastReplicasSeen.set(membership, new Map(byRoom).set(room, { reports, resources }))
+  return resources
+}
+
+function onlyHere(loss: Loss): Found {
+  const { lost, remaining, idle, reported = () => undefined } = loss
+  const last = neededLastReplicas(loss).filter((resource) => !idle.has(resource))
+  const hasVolumes = [...lost, ...remaining].some(({ node }) => (reported(node)?.length ?? 0) > 0)
+  const silent = hasVolumes ? lost.map(({ node }) => node).filter((node) => reported(node) === undefined) : []
   return [last.length > 0 && problem('NoOtherReplica', last), silent.length > 0 && problem('ReplicasUnreported', silent)]
 }
 

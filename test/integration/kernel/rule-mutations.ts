@@ -134,7 +134,7 @@ export const ruleMutations = [
     'verdict?.isPeerClient === false': 'false',
     '[...lost, ...remaining].flatMap': 'lost.flatMap',
     'needed.has(resource)': 'true',
-    'ends.length > 0': 'true',
+    'hasVolumes ?': 'true ?',
     'silent.length > 0': 'false',
   }),
   ...caughtBy('src/app/agent/queries/status.test', 'report/room-loss/assess.ts', { 'lacksCurrentDisk ||': '' }),
