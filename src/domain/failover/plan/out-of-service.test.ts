@@ -17,6 +17,7 @@ import { type Plan, planFailover } from './plan.ts'
 import type { Snapshot } from './snapshot.ts'
 import type { Step } from './steps.ts'
 import { OUT_OF_SERVICE_TAINT_KEY } from '../fence/names.ts'
+import { immunitySteps } from './out-of-service.ts'
 
 const steps = (plan: Plan): readonly Step[] => plan.stages.flatMap((stage) => stage.steps)
 const deleted = (plan: Plan): readonly string[] => steps(plan).flatMap((step) => (step.kind === 'delete-pod' ? [step.pod.name] : []))
@@ -228,4 +229,27 @@ test('only a pod that may stay for long is made immune', () => {
     false,
     false,
   ])
+})
+
+test('a DaemonSet pod with a shared volume is not made immune', () => {
+  const volumes = [{ kind: 'claim', claim: 'db', isReadOnly: false }] as const
+  const pods = [examplePod('collector', { owner: { kind: 'DaemonSet', name: 'collector', uid: 'set' }, volumes })]
+  const { stages } = planFailover(exampleInput({ snapshot: { pods, volumes: exampleVolumes('db'), nodes: notReadyNodes } }))
+  const keys = stages.flatMap((stage) => stage.steps.map(({ key }) => key))
+  expect(keys.filter((key) => key.startsWith('tolerate '))).toEqual([])
+})
+
+test('a VM that waits briefly for the proof of its other node delays no other delete', () => {
+  const answer = (node: string): ProofAnswer =>
+    node === 'b1' ? { isProved: true, proof: { kind: 'killed' } } : { isProved: false, reason: 'not yet', readyInMs: 1_000 }
+  const pods = [exampleLauncher('db'), exampleLauncher('db', { uid: 'target', name: 'target', nodeName: 'b2' }), exampleLauncher('web')]
+  const input = exampleInput({ vms: ['db', 'web'], proofs: { node: answer, workload: answer }, snapshot: { pods, nodes: notReadyNodes } })
+  const names = planFailover(input).stages.flatMap((stage) =>
+    stage.steps.flatMap((step) => (step.kind === 'delete-pod' ? [step.pod.name] : [])),
+  )
+  expect(names).toEqual(['launcher-web'])
+})
+
+test('a pod that is ready for its delete is not made immune', () => {
+  expect(immunitySteps(planFailover(exampleInput({ vms: ['db'] })).verdicts, false)).toEqual([])
 })
