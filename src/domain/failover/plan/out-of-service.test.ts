@@ -16,7 +16,7 @@ import type { PlanInput } from './plan-input.ts'
 import { type Plan, planFailover } from './plan.ts'
 import type { Snapshot } from './snapshot.ts'
 import type { Step } from './steps.ts'
-import { OUT_OF_SERVICE_TAINT_KEY } from '../fence/names.ts'
+import { OPT_OUT_ANNOTATION, OUT_OF_SERVICE_TAINT_KEY } from '../fence/names.ts'
 import { immunitySteps } from './out-of-service.ts'
 
 const steps = (plan: Plan): readonly Step[] => plan.stages.flatMap((stage) => stage.steps)
@@ -252,4 +252,11 @@ test('a VM that waits briefly for the proof of its other node delays no other de
 
 test('a pod that is ready for its delete is not made immune', () => {
   expect(immunitySteps(planFailover(exampleInput({ vms: ['db'] })).verdicts, false)).toEqual([])
+})
+
+test('a pod that must stay is made immune without a wait for the first proofs', () => {
+  const pending = { isProved: false, reason: 'not yet' } as const
+  const pods = [exampleLauncher('db', { annotations: { [OPT_OUT_ANNOTATION]: 'true' } })]
+  const input = exampleInput({ vms: ['db'], proofs: { node: () => pending, workload: () => pending }, snapshot: { pods } })
+  expect(immunitySteps(planFailover(input).verdicts, true)).toHaveLength(1)
 })
