@@ -16,11 +16,12 @@ function connectionOf(peer: string, end: End): Connection {
     replicationState = 'Established',
     peerDiskState = 'UpToDate',
     isPeerClient = false,
+    resyncSuspended = 'no',
     outOfSyncKib = 0,
     unansweredAtKib,
     ...rest
   } = end
-  const volumes = [{ volume: 0, replicationState, peerDiskState, isPeerClient, resyncSuspended: 'no', outOfSyncKib, unansweredAtKib }]
+  const volumes = [{ volume: 0, replicationState, peerDiskState, isPeerClient, resyncSuspended, outOfSyncKib, unansweredAtKib }]
   return {
     peer,
     peerNodeId: NODES.indexOf(peer),

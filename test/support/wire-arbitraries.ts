@@ -36,6 +36,7 @@ const repair = fc.record(
     isChosen: yes,
     hasMarks: yes,
     hasMissedNothing: yes,
+    isPaused: yes,
     priority: fc.integer(),
   },
   { requiredKeys: [] },

@@ -301,6 +301,7 @@ function writeRepair(out: ByteWriter, { repair = {}, resync }: StorageEntry): vo
       resync !== undefined,
       isIncomplete,
       priority !== undefined,
+      repair.isPaused === true,
     ),
   )
   if (priority !== undefined) out.real(priority)
@@ -318,6 +319,7 @@ function readRepair(from: ByteReader): Pick<StorageEntry, 'repair' | 'resync'> {
     ...(flag(5) && { hasMarks: true }),
     ...(flag(6) && { hasMissedNothing: true }),
     ...(flag(8) && { isIncomplete: true }),
+    ...(flag(10) && { isPaused: true }),
     ...(flag(9) && { priority: from.real() }),
   }
   if (!flag(7)) return { repair }

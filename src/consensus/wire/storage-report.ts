@@ -56,6 +56,8 @@ export interface StorageEntry {
     readonly hasMarks?: true
     /** This writer lost the peer, has it again, and has acknowledged no write in between. */
     readonly hasMissedNothing?: true
+    /** Resyncs with the peer are paused at this end. */
+    readonly isPaused?: true
     /** The priority of this writer's pods, while some replica is suspect. The default is 0. */
     readonly priority?: number
   }

@@ -16,6 +16,7 @@ interface ToPeer {
  * - `quorum-off` / `quorum-back`: turn DRBD's quorum off, and restore it.
  * - `secondary-force`: demotes. It acknowledges the writes that are in flight, so the workloads must be paused first. Later writes fail.
  * - `copy-marked` / `copy-all`: overwrites the peer's marked blocks, or all of them, with those of this replica.
+ * - `pause-resync` / `resume-resync`: whether this replica and that peer may resync each other. Writes are not affected.
  * - `reads-off` / `reads-on`: whether a node without a disk reads from this peer.
  */
 export type DrbdCommand =
@@ -25,7 +26,7 @@ export type DrbdCommand =
   | ({ readonly kind: 'unlock' } & ToPeer)
   | ({ readonly kind: 'relock' } & ToPeer)
   | ({ readonly kind: 'connect'; readonly isGivingUp?: boolean } & ToPeer)
-  | ({ readonly kind: 'copy-marked' | 'copy-all'; readonly volumes: readonly number[] } & ToPeer)
+  | ({ readonly kind: 'copy-marked' | 'copy-all' | 'pause-resync' | 'resume-resync'; readonly volumes: readonly number[] } & ToPeer)
   | ({ readonly kind: 'reads-off' | 'reads-on' } & ToPeer)
   | { readonly kind: 'resume-io'; readonly resource: string; readonly minor: number }
   | { readonly kind: 'quorum-off' | 'quorum-back'; readonly resource: string; readonly former: string }
@@ -53,6 +54,9 @@ export function commandLine(command: DrbdCommand): readonly string[] {
       const line = ['invalidate-remote', command.resource, String(command.peerNodeId), String(command.volumes[0])]
       return command.kind === 'copy-all' ? line : [...line, '--reset-bitmap=no']
     }
+    case 'pause-resync':
+    case 'resume-resync':
+      return [command.kind.replace('resync', 'sync'), command.resource, String(command.peerNodeId), String(command.volumes[0])]
     case 'reads-off':
     case 'reads-on':
       return [
@@ -73,7 +77,7 @@ export function commandLine(command: DrbdCommand): readonly string[] {
   }
 }
 
-/** drbdsetup copies one volume per run. */
+/** drbdsetup copies or pauses one volume per run. */
 export const commandLines = (command: DrbdCommand): readonly (readonly string[])[] =>
   'volumes' in command ? command.volumes.map((volume) => commandLine({ ...command, volumes: [volume] })) : [commandLine(command)]
 

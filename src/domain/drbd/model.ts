@@ -203,6 +203,10 @@ export const hasDisk = ({ volumes }: Resource | Connection, state: DiskState): b
 export const isResyncSource = ({ volumes }: Connection): boolean =>
   volumes.some(({ replicationState }) => replicationState === 'SyncTarget' || replicationState === 'PausedSyncT')
 
+/** Whether `pause-sync` is in effect at this end. */
+export const isPausedHere = ({ volumes }: Connection): boolean =>
+  volumes.length > 0 && volumes.every(({ resyncSuspended }) => resyncSuspended.includes('user'))
+
 export const isResyncTarget = ({ connections }: Resource): boolean => connections.some(isResyncSource)
 
 /** The peer is a Primary without a working disk, by design or not. */

@@ -154,6 +154,7 @@ export const messages: { readonly [Kind in WireKind]: Full<Extract<WireMessage, 
           isChosen: true,
           hasMarks: true,
           hasMissedNothing: true,
+          isPaused: true,
           priority: 1_000,
         },
         resync: { leftKib: 4_096, kibPerSecond: 100 },
@@ -236,6 +237,7 @@ const volume: Full<SavedVolume> = {
   differing: peers,
   mirrors: { peers: ['b1'], hasLostAll: true },
   unread: peers,
+  paused: peers,
   goneDays: 3,
 }
 

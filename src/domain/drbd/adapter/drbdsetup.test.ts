@@ -285,6 +285,14 @@ fi`,
     expect(calls()).toContain('secondary --force pvc')
   })
 
+  test('takes resume-sync as done if nothing was paused', async () => {
+    program('[ "$1" = resume-sync ] && { echo "pvc: Failure: (135) Sync-pause flag is already cleared" >&2; exit 10; }')
+    const drbd = drbdWith({})
+    await drbd.refresh()
+    const { exitCode } = await drbd.execute({ kind: 'resume-resync', resource: 'pvc', peer: 'b1', peerNodeId: 1, volumes: [0, 1] })
+    expect([exitCode, calls().includes('resume-sync pvc 1 1')]).toEqual([0, true])
+  })
+
   test('kills a program that prints without end', async () => {
     const flood = runProgram('/bin/sh', ['-c', 'while :; do echo xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx; done'], {
       timeoutMs: 30_000,

@@ -44,8 +44,12 @@ export class CommandRunner {
     // DRBD waits five seconds for its peers before it promotes a Consistent disk.
     const timeoutMs = this.#timeoutMs + (command.kind === 'take' ? 10_000 : 0)
     let result: ProgramResult = { exitCode: 0, stdout: '', stderr: '' }
-    for (const line of commandLines(command))
-      if (result.exitCode === 0) result = await this.#runLine(line, timeoutMs, connection?.paths?.[0]?.local.address)
+    for (const line of commandLines(command)) {
+      result = await this.#runLine(line, timeoutMs, connection?.paths?.[0]?.local.address)
+      // `pause-sync` and `resume-sync` fail if there is nothing to change.
+      if (result.stderr.includes('Sync-pause flag is already')) result = { ...result, exitCode: 0 }
+      if (result.exitCode !== 0) break
+    }
     return result
   }
 

@@ -16,7 +16,7 @@ import {
 } from './diskless-peers.ts'
 import type { ShownResource } from '../adapter/show.ts'
 import { planHold } from './hold.ts'
-import { planCopy, planReads, planReconnect, planRetry } from './repair.ts'
+import { planCopy, planPause, planReads, planReconnect, planRetry } from './repair.ts'
 import { readAtMsOf } from '../adapter/snapshot.ts'
 import type { SurvivorView } from './survivor-view.ts'
 import { doubtAboutData, planPromotion, planSurvivor } from './survivor.ts'
@@ -40,6 +40,7 @@ export function nextStep(facts: PlanFacts, snapshot: KnownDrbd, resource: Resour
   const repair =
     reads ??
     planHold(resource, holdOf(facts, membership, resource)) ??
+    planPause(view, copies !== undefined && (facts.saved.suspicion?.kind ?? 'marks') !== 'marks') ??
     planReconnect(resource, stalls, nowMs) ??
     (copies && (planRetry(resource, refusals, mayConnect, nowMs) ?? planCopy(view)))
   return repair ? { ...repair, isFree: isFree(step) } : step

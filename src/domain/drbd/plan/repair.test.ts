@@ -5,7 +5,7 @@ import { storageEntry } from '../../../../test/support/storage-entry.ts'
 import type { StorageEntry } from '../../../consensus/wire/storage-report.ts'
 import { commandLine } from '../commands.ts'
 import type { Resource } from '../model.ts'
-import { planCopy, planReads, type RepairView } from './repair.ts'
+import { planCopy, planPause, planReads, type RepairView } from './repair.ts'
 
 function shownOf(resource: Resource, unread: readonly string[] = [], quorum = 'off') {
   const [shown] = snapshotOf(resource).shown
@@ -25,6 +25,7 @@ const viewOf = (self: string, resource: Resource, change: Partial<RepairView>): 
   lastCopy: undefined,
   awaitsWriter: false,
   unread: new Set(),
+  paused: new Set(),
   late: new Set(),
   ...change,
 })
@@ -114,5 +115,39 @@ describe('the diskless writer', () => {
   test('reads it again before it runs without any other replica', () => {
     const frozen = writer(AWAY, true)
     expect([reads(frozen, isOff), reads(frozen, isOff, true), reads(writer(AWAY), isOff)]).toEqual([undefined, 'reads-on', 'reads-on'])
+  })
+})
+
+describe('the replicas on b1 and b2 are both suspect', () => {
+  const suspects = new Map([
+    ['b1', 'full'],
+    ['b2', 'full'],
+  ] as const)
+
+  test('a1 orders the full copy only once b1 has paused resyncs with b2', () => {
+    const copy = (b2: Partial<StorageEntry>) => {
+      const ends = [storageEntry('a1', { repair: { suspicion: 'full' } }), storageEntry('b2', b2)]
+      const reportOf = (peer: string) => (peer === 'b1' ? ends : undefined)
+      return planCopy(viewOf('a1', volumeWith({ b1: {}, b2: {} }), { suspects, reportOf }))?.command.kind
+    }
+    expect([copy({}), copy({ repair: { isPaused: true } }), copy({ isConnected: false })]).toEqual([undefined, 'copy-all', 'copy-all'])
+  })
+
+  const pause = (awaitsCopy: boolean, a1: End, b2: End, change: Partial<RepairView> = {}) => {
+    const step = planPause(viewOf('b1', volumeWith({ a1, b2 }), { suspects: new Map([['b2', 'full']]), ...change }), awaitsCopy)
+    return step && commandLine(step.command).join(' ')
+  }
+  const PAUSED = { resyncSuspended: 'user,dependency' }
+  const paused = new Set(['b2'])
+
+  test('b1 pauses them once, and keeps the pause while the report of b2 is missing', () => {
+    expect(pause(true, {}, {})).toMatch(/^pause-sync pvc-1 \d 0$/)
+    expect([pause(true, {}, PAUSED, { paused }), pause(true, {}, PAUSED, { paused, suspects: new Map() })]).toEqual([undefined, undefined])
+  })
+
+  test("b1 resumes them after the copy or when it has no other source, but not after an operator's pause", () => {
+    expect(pause(false, {}, PAUSED, { paused })).toMatch(/^resume-sync /)
+    expect(pause(true, AWAY, PAUSED, { paused })).toMatch(/^resume-sync /)
+    expect(pause(false, {}, PAUSED)).toBeUndefined()
   })
 })

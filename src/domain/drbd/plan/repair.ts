@@ -2,7 +2,16 @@
 import type { Need, StorageEntry } from '../../../consensus/wire/storage-report.ts'
 import type { ShownResource } from '../adapter/show.ts'
 import type { NextStep } from '../commands.ts'
-import { type Connection, hasDisk, isConnectedUpToDate, isDiskless, isSkippedPeer, markedKib, type Resource } from '../model.ts'
+import {
+  type Connection,
+  hasDisk,
+  isConnectedUpToDate,
+  isDiskless,
+  isPausedHere,
+  isSkippedPeer,
+  markedKib,
+  type Resource,
+} from '../model.ts'
 import { isFreezing, optionsOf } from '../volume/freeze-mode.ts'
 import { isRetryDue, type Refusals } from '../volume/refusals.ts'
 import { accusationIn } from '../volume/suspicion.ts'
@@ -27,6 +36,8 @@ export interface RepairView {
   readonly awaitsWriter: boolean
   /** Peers from which this agent has turned reads off. */
   readonly unread: ReadonlySet<string>
+  /** Peers with which this agent has paused resyncs. */
+  readonly paused: ReadonlySet<string>
   /** See `lateReplicas`. */
   readonly late: ReadonlySet<string>
 }
@@ -67,12 +78,34 @@ export function planCopy(view: RepairView): Run | undefined {
       }
     // Where reads cannot be turned off, the writer admits the peer only once the copy runs.
     const mayBegin = suspicion === 'full' && (reachesWriters(view, ends) || !canStopReads(view.shown, connection))
-    if (mayBegin && isFirstSource(view, ends) && view.mayCopyInFull(peer))
+    if (mayBegin && !hasSuspectSource(view, ends) && isFirstSource(view, ends) && view.mayCopyInFull(peer))
       return {
         kind: 'run',
         command: { kind: 'copy-all', ...command },
         why: `the replica on ${peer} is suspect, and no marks show what it lacks`,
       }
+  }
+  return undefined
+}
+
+/** Whichever replica orders a full copy, its target chooses the source, among all peers with which it has not paused resyncs. */
+const hasSuspectSource = ({ suspects }: RepairView, ends: readonly StorageEntry[]): boolean =>
+  ends.some(({ peer, isConnected, repair }) => isConnected && suspects.has(peer) && repair?.isPaused !== true)
+
+/** @param awaitsCopy this replica needs a full copy or is getting one, and the agents may repair it */
+export function planPause(view: RepairView, awaitsCopy: boolean): Run | undefined {
+  const { resource, paused } = view
+  if (!awaitsCopy && paused.size === 0) return undefined
+  const isSuspect = ({ peer }: Connection): boolean => isSuspectPeer(view, peer, paused)
+  const hasSource = awaitsCopy && resource.connections.some((one) => isConnectedUpToDate(one) && !isSuspect(one))
+  for (const connection of resource.connections) {
+    const { peer, peerNodeId, connectionState } = connection
+    const target = { resource: resource.name, peer, peerNodeId, volumes: resource.volumes.map(({ volume }) => volume) }
+    const isUnwanted = hasSource && isSuspect(connection)
+    if (isUnwanted && connectionState === 'Connected' && !isPausedHere(connection))
+      return { kind: 'run', command: { kind: 'pause-resync', ...target }, why: `the replica on ${peer} must not be the source of a repair` }
+    if (!isUnwanted && paused.has(peer))
+      return { kind: 'run', command: { kind: 'resume-resync', ...target }, why: `the replica on ${peer} may be a resync source again` }
   }
   return undefined
 }
@@ -88,10 +121,10 @@ const isFirstSource = ({ self, currentReplicas }: RepairView, ends: readonly Sto
 export const canStopReads = (shown: ShownResource | undefined, connection: Connection): boolean =>
   shown?.quorum === 'off' && isFreezing(shown, connection) && optionsOf(shown, connection)?.allowRemoteRead !== undefined
 
-/** Reports can be missing, as after each new epoch. So a peer that is not read stays suspect until its own agent says otherwise. */
-function isSuspectPeer({ suspects, unread, late, reportOf }: RepairView, peer: string): boolean {
+/** Reports can be missing, as after each new epoch. So a peer that is `avoided` stays suspect until its own agent says otherwise. */
+function isSuspectPeer({ suspects, unread, late, reportOf }: RepairView, peer: string, avoided = unread): boolean {
   const [end] = reportOf(peer) ?? []
-  return suspects.has(peer) || late.has(peer) || (unread.has(peer) && end?.isOwnUpToDate !== true && end?.isClient !== true)
+  return suspects.has(peer) || late.has(peer) || (avoided.has(peer) && end?.isOwnUpToDate !== true && end?.isClient !== true)
 }
 
 /** A diskless writer must not read from a suspect replica, unless that is its last one. */

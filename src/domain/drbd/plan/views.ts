@@ -153,6 +153,7 @@ export function repairView(facts: PlanFacts, membership: Membership, resource: R
     lastCopy,
     awaitsWriter,
     unread: saved.unread ?? NOBODY,
+    paused: saved.paused ?? NOBODY,
     late: lateReplicas(saved, resource, (peer) => timedReportOn(facts, membership, resource.name, peer)),
   }
 }

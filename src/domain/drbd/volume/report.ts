@@ -13,6 +13,7 @@ import {
   isDetached,
   isDiskless,
   isDisklessPeer,
+  isPausedHere,
   type Resource,
 } from '../model.ts'
 import type { ShownResource } from '../adapter/show.ts'
@@ -150,6 +151,7 @@ function repairFields(replica: OwnReplica, peer: string, connection: Connection 
       resource.role === 'Primary' &&
       !waiting &&
       connection.signals?.returnedInTime !== undefined && { hasMissedNothing: true }),
+    ...(connection !== undefined && isPausedHere(connection) && { isPaused: true }),
     ...(resource.role === 'Primary' && priority !== 0 && { priority }),
   }
   if (resync?.source !== peer) return { repair }

@@ -53,6 +53,8 @@ export interface SavedVolume extends Accusations {
   readonly mirrors?: Mirrors | undefined
   /** Peers from which this agent has turned reads off. */
   readonly unread?: ReadonlySet<string> | undefined
+  /** Peers with which this agent has paused resyncs. */
+  readonly paused?: ReadonlySet<string> | undefined
   /** Set once DRBD no longer lists the volume: for how many days. */
   readonly goneDays?: number | undefined
 }
@@ -103,12 +105,14 @@ export function afterLostWrites(saved: SavedVolume, resource: Resource, mayWrite
 export const hasTrustedPeer = ({ memory }: SavedVolume): boolean => [...(memory?.values() ?? [])].some(isTrusted)
 
 /** What must be on disk before a command runs, so that the next agent can undo it. */
-export function beforeCommand({ touched, unlocked, left, unread, mirrors, memory, accused }: SavedVolume, command: DrbdCommand): Change {
+export function beforeCommand(saved: SavedVolume, command: DrbdCommand): Change {
+  const { touched, unlocked, left, unread, paused, mirrors, memory, accused } = saved
   if (command.kind === 'resume-io' && mirrors?.hasLostAll === true) {
     const absent = mirrors.peers.filter((peer) => memory?.get(peer)?.lostAtMs !== undefined && !accused?.has(peer))
     return absent.length > 0 ? { accused: accusedInFull(accused, absent, -Infinity) } : undefined
   }
   if (command.kind === 'reads-off') return unread?.has(command.peer) ? undefined : { unread: withPeer(unread, command.peer) }
+  if (command.kind === 'pause-resync') return paused?.has(command.peer) ? undefined : { paused: withPeer(paused, command.peer) }
   if (command.kind === 'quorum-off') return { formerQuorum: command.former }
   if (command.kind === 'take') return { isTaken: true }
   if (command.kind === 'disconnect') return { left: withPeer(left, command.peer) }
@@ -119,12 +123,14 @@ export function beforeCommand({ touched, unlocked, left, unread, mirrors, memory
 }
 
 /** Without its record, the next process would never turn that protection back on. */
-export function lacksRecord({ unlocked, unread, formerQuorum }: SavedVolume, command: DrbdCommand): boolean {
+export function lacksRecord({ unlocked, unread, paused, formerQuorum }: SavedVolume, command: DrbdCommand): boolean {
   if (command.kind === 'unlock') return !unlocked.has(command.peer)
+  if (command.kind === 'pause-resync') return !paused?.has(command.peer)
   return command.kind === 'reads-off' ? !unread?.has(command.peer) : command.kind === 'quorum-off' && formerQuorum === undefined
 }
 
-export function afterCommand({ touched, unlocked, left, unread }: SavedVolume, command: DrbdCommand): Change {
+export function afterCommand({ touched, unlocked, left, unread, paused }: SavedVolume, command: DrbdCommand): Change {
+  if (command.kind === 'resume-resync') return paused && { paused: withoutPeers(paused, [command.peer]) }
   if (command.kind === 'reads-on') return unread && { unread: withoutPeers(unread, [command.peer]) }
   if (command.kind === 'quorum-back') return { formerQuorum: undefined }
   if (command.kind === 'release') return { isTaken: false }

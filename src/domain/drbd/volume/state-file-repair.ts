@@ -25,8 +25,9 @@ export function repairAsJson({
   differing,
   mirrors,
   unread,
+  paused,
 }: SavedVolume): object | undefined {
-  if (!suspicion && !accused && !awaitingResync && !differing && !mirrors && !unread?.size) return undefined
+  if (!suspicion && !accused && !awaitingResync && !differing && !mirrors && !unread?.size && !paused?.size) return undefined
   return {
     ...(suspicion && { suspicion: suspicion.kind, rollbackSource }),
     accused: listOf(accused?.keys()),
@@ -36,6 +37,7 @@ export function repairAsJson({
     mirrors: listOf(mirrors?.peers),
     ...(mirrors?.hasLostAll === true && { hasLostAll: true }),
     unread: listOf(unread),
+    paused: listOf(paused),
   }
 }
 
@@ -101,6 +103,7 @@ export function repairOf(saved: SavedVolume, file: Fields, name: string, isSameB
     mirrors: mirrors && { peers: [...mirrors], hasLostAll: hasLostAll === true },
     // A reboot restores every option.
     unread: isSameBoot ? setOf(stored['unread']) : undefined,
+    paused: isSameBoot ? setOf(stored['paused']) : undefined,
   }
   return { ...saved, ...Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined)) }
 }

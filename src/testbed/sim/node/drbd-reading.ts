@@ -3,7 +3,7 @@ import type { KnownDrbd, DrbdSnapshot } from '../../../domain/drbd/adapter/drbds
 import { NewConnections } from '../../../domain/drbd/adapter/new-connections.ts'
 import { type Connection, type PeerSignals, type PeerVolume, type Resource, reusing, type Signals } from '../../../domain/drbd/model.ts'
 import type { ShownResource } from '../../../domain/drbd/adapter/show.ts'
-import { allowsTwoPrimaries, hasQuorum, linkedPeer, type Mesh, type MeshEnd, type MeshSide, meshSideOn } from '../world/mesh.ts'
+import { allowsTwoPrimaries, endTo, hasQuorum, linkedPeer, type Mesh, type MeshEnd, type MeshSide, meshSideOn } from '../world/mesh.ts'
 import type { SimNode, World } from '../world/world.ts'
 
 /** Options are read less often than the status, so the two may disagree. */
@@ -121,20 +121,20 @@ function connectionOf(world: World, mesh: Mesh, side: MeshSide, end: MeshEnd, ea
     volumes: [
       {
         volume: 0,
-        replicationState: replicationOf(side, seen),
+        replicationState: replicationOf(side, seen, end.isPaused === true || (seen && endTo(seen, side.node))?.isPaused === true),
         peerDiskState,
         isPeerClient,
-        resyncSuspended: 'no',
+        resyncSuspended: end.isPaused === true ? 'user' : 'no',
         outOfSyncKib: side.disk === 'Diskless' ? 0 : 4 * Math.min(end.marks, MAX_MARKED_BLOCKS),
       },
     ],
   }
 }
 
-function replicationOf(side: MeshSide, peer: MeshSide | undefined): PeerVolume['replicationState'] {
+function replicationOf(side: MeshSide, peer: MeshSide | undefined, isPaused: boolean): PeerVolume['replicationState'] {
   if (!peer) return 'Off'
-  if (side.disk === 'Inconsistent' && peer.disk === 'UpToDate') return 'SyncTarget'
-  return peer.disk === 'Inconsistent' && side.disk === 'UpToDate' ? 'SyncSource' : 'Established'
+  if (side.disk === 'Inconsistent' && peer.disk === 'UpToDate') return isPaused ? 'PausedSyncT' : 'SyncTarget'
+  return peer.disk === 'Inconsistent' && side.disk === 'UpToDate' ? (isPaused ? 'PausedSyncS' : 'SyncSource') : 'Established'
 }
 
 const shownOf = (world: World, mesh: Mesh, side: MeshSide): ShownResource => ({

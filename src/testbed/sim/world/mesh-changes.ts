@@ -1,6 +1,6 @@
 /** External changes to a DRBD volume: commands, reboots, disk failures and LINSTOR. */
 import type { DrbdCommand } from '../../../domain/drbd/commands.ts'
-import { beginGeneration, loseEnd } from './mesh-kernel.ts'
+import { beginGeneration, loseEnd, resyncSources } from './mesh-kernel.ts'
 import {
   arePeers,
   closeMesh,
@@ -53,9 +53,14 @@ export function runMeshCommand(mesh: Mesh, side: MeshSide, command: DrbdCommand,
       if (!end || side.disk !== 'UpToDate' || target?.part !== 'replica' || target.disk === 'Diskless') return false
       if (command.kind === 'copy-all') copyAnew(mesh, target.node, nowMs + fullCopyMs)
       else becomeTarget(mesh, target, nowMs + MARKED_COPY_MS)
-      if (command.kind === 'copy-all') target.syncSource = side.node
+      // The target chooses the source of a full copy. DRBD 9.3.3 took the lowest node ID.
+      if (command.kind === 'copy-all') target.syncSource = Math.min(...resyncSources(mesh, target).map(({ node }) => node))
       return true
     }
+    case 'pause-resync':
+    case 'resume-resync':
+      if (end) end.isPaused = command.kind === 'pause-resync'
+      return end !== undefined
     case 'reads-off':
     case 'reads-on':
       if (end) end.isUnread = command.kind === 'reads-off'
@@ -109,6 +114,7 @@ export function rebootMesh(mesh: Mesh, node: number): boolean {
     if (end.isSkipped && peer) peer.claim = generationAt(peer.claim, peer.head?.depth ?? 0)
     end.isSkipped = false
     end.isBlocked = false
+    end.isPaused = false
     end.connection = 'Connecting'
     end.silentSinceMs = Infinity
   }

@@ -317,9 +317,15 @@ function copyMarked(side: MeshSide, source: MeshSide): void {
   side.resyncsFrom = undefined
 }
 
+/** `pause-sync` at either end stops resyncs in both directions. */
+export const resyncSources = (mesh: Mesh, side: MeshSide): readonly MeshSide[] =>
+  linkedPeers(mesh, side).filter(
+    (peer) => peer.disk === 'UpToDate' && endTo(side, peer.node)?.isPaused !== true && endTo(peer, side.node)?.isPaused !== true,
+  )
+
 function changeDisk(mesh: Mesh, side: MeshSide, events: MeshEvents): void {
   if (side.disk === 'Inconsistent') {
-    const sources = linkedPeers(mesh, side).filter(({ disk }) => disk === 'UpToDate')
+    const sources = resyncSources(mesh, side)
     const source = sources.find(({ node }) => node === side.syncSource) ?? sources[0]
     if (source?.node !== side.syncSource) side.syncSource = undefined
     const end = source && endTo(side, source.node)

@@ -25,6 +25,8 @@ export interface MeshEnd {
   isPeerIncomplete: boolean
   /** `allow-remote-read=no`. */
   isUnread: boolean
+  /** `pause-sync`. */
+  isPaused?: boolean
   /** The writes that this replica has marked for the peer. */
   marks: number
   /** A write was acknowledged here since the peer was last connected and UpToDate. */
