@@ -40,9 +40,10 @@ export function nextStep(facts: PlanFacts, snapshot: KnownDrbd, resource: Resour
   const repair =
     reads ??
     planHold(resource, holdOf(facts, membership, resource)) ??
-    planPause(view, copies !== undefined && (facts.saved.suspicion?.kind ?? 'marks') !== 'marks') ??
     planReconnect(resource, stalls, nowMs) ??
-    (copies && (planRetry(resource, refusals, mayConnect, nowMs) ?? planCopy(view)))
+    (copies && planRetry(resource, refusals, mayConnect, nowMs)) ??
+    planPause(view, copies && facts.saved.suspicion?.kind) ??
+    (copies && planCopy(view))
   return repair ? { ...repair, isFree: isFree(step) } : step
 }
 

@@ -133,21 +133,29 @@ describe('the replicas on b1 and b2 are both suspect', () => {
     expect([copy({}), copy({ repair: { isPaused: true } }), copy({ isConnected: false })]).toEqual([undefined, 'copy-all', 'copy-all'])
   })
 
-  const pause = (awaitsCopy: boolean, a1: End, b2: End, change: Partial<RepairView> = {}) => {
-    const step = planPause(viewOf('b1', volumeWith({ a1, b2 }), { suspects: new Map([['b2', 'full']]), ...change }), awaitsCopy)
+  const pause = (state: 'marks' | 'full' | 'copying', a1: End, b2: End, change: Partial<RepairView> = {}) => {
+    const resource = volumeWith({ a1, b2, a2: WRITER }, { disk: state === 'copying' ? 'Inconsistent' : 'UpToDate' })
+    const step = planPause(viewOf('b1', resource, change), state)
     return step && commandLine(step.command).join(' ')
   }
   const PAUSED = { resyncSuspended: 'user,dependency' }
   const paused = new Set(['b2'])
 
-  test('b1 pauses them once, and keeps the pause while the report of b2 is missing', () => {
-    expect(pause(true, {}, {})).toMatch(/^pause-sync pvc-1 \d 0$/)
-    expect([pause(true, {}, PAUSED, { paused }), pause(true, {}, PAUSED, { paused, suspects: new Map() })]).toEqual([undefined, undefined])
+  test('b1 pauses resyncs once with each replica that is not shown to be current', () => {
+    expect(pause('full', {}, {})).toBe('pause-sync pvc-1 3 0')
+    expect([pause('full', {}, PAUSED, { paused }), pause('marks', {}, {})]).toEqual([undefined, undefined])
   })
 
-  test("b1 resumes them after the copy or when it has no other source, but not after an operator's pause", () => {
-    expect(pause(false, {}, PAUSED, { paused })).toMatch(/^resume-sync /)
-    expect(pause(true, AWAY, PAUSED, { paused })).toMatch(/^resume-sync /)
-    expect(pause(false, {}, PAUSED)).toBeUndefined()
+  test('b1 keeps the pause while the copy runs, even without reports, and ends it although the disk stays Inconsistent', () => {
+    const during = (a1: End) =>
+      pause('copying', a1, { ...PAUSED, replicationState: 'PausedSyncT' }, { paused, currentReplicas: () => new Set() })
+    expect([during({ replicationState: 'SyncTarget' }), during({})]).toEqual([undefined, 'resume-sync pvc-1 3 0'])
+  })
+
+  test("b1 resumes after the copy or when it has no other source, but does not end an operator's pause", () => {
+    expect([pause('marks', {}, PAUSED, { paused }), pause('full', AWAY, PAUSED, { paused })]).toEqual(
+      Array(2).fill('resume-sync pvc-1 3 0'),
+    )
+    expect(pause('marks', {}, PAUSED)).toBeUndefined()
   })
 })

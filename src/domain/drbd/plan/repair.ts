@@ -7,6 +7,7 @@ import {
   hasDisk,
   isConnectedUpToDate,
   isDiskless,
+  isDisklessPeer,
   isPausedHere,
   isSkippedPeer,
   markedKib,
@@ -78,7 +79,7 @@ export function planCopy(view: RepairView): Run | undefined {
       }
     // Where reads cannot be turned off, the writer admits the peer only once the copy runs.
     const mayBegin = suspicion === 'full' && (reachesWriters(view, ends) || !canStopReads(view.shown, connection))
-    if (mayBegin && !hasSuspectSource(view, ends) && isFirstSource(view, ends) && view.mayCopyInFull(peer))
+    if (mayBegin && !hasUnprovenSource(view, ends) && isFirstSource(view, ends) && view.mayCopyInFull(peer))
       return {
         kind: 'run',
         command: { kind: 'copy-all', ...command },
@@ -89,19 +90,26 @@ export function planCopy(view: RepairView): Run | undefined {
 }
 
 /** Whichever replica orders a full copy, its target chooses the source, among all peers with which it has not paused resyncs. */
-const hasSuspectSource = ({ suspects }: RepairView, ends: readonly StorageEntry[]): boolean =>
-  ends.some(({ peer, isConnected, repair }) => isConnected && suspects.has(peer) && repair?.isPaused !== true)
+const hasUnprovenSource = (view: RepairView, ends: readonly StorageEntry[]): boolean =>
+  view.resource.connections.some(
+    (one) => isUnproven(view, one) && ends.some((end) => end.peer === one.peer && end.isConnected && end.repair?.isPaused !== true),
+  )
 
-/** @param awaitsCopy this replica needs a full copy or is getting one, and the agents may repair it */
-export function planPause(view: RepairView, awaitsCopy: boolean): Run | undefined {
+const isUnproven = ({ currentReplicas }: RepairView, one: Connection): boolean => !isDisklessPeer(one) && !currentReplicas().has(one.peer)
+
+/** @param state the suspicion of this replica, if the agents may repair it */
+export function planPause(view: RepairView, state: Need | 'copying' | undefined): Run | undefined {
   const { resource, paused } = view
-  if (!awaitsCopy && paused.size === 0) return undefined
-  const isSuspect = ({ peer }: Connection): boolean => isSuspectPeer(view, peer, paused)
-  const hasSource = awaitsCopy && resource.connections.some((one) => isConnectedUpToDate(one) && !isSuspect(one))
+  if (state !== 'full' && paused.size === 0) return undefined
+  const isResyncing = ({ peer, volumes }: Connection): boolean =>
+    !paused.has(peer) && volumes.some(({ replicationState }) => replicationState !== 'Established' && replicationState !== 'Off')
+  // Once the copy has ended, a paused resync would keep the disk Inconsistent.
+  if (state === 'copying' && (!hasDisk(resource, 'Inconsistent') || resource.connections.some(isResyncing))) return undefined
+  const hasSource = state === 'full' && resource.connections.some((one) => isConnectedUpToDate(one) && !isUnproven(view, one))
   for (const connection of resource.connections) {
     const { peer, peerNodeId, connectionState } = connection
     const target = { resource: resource.name, peer, peerNodeId, volumes: resource.volumes.map(({ volume }) => volume) }
-    const isUnwanted = hasSource && isSuspect(connection)
+    const isUnwanted = hasSource && isUnproven(view, connection)
     if (isUnwanted && connectionState === 'Connected' && !isPausedHere(connection))
       return { kind: 'run', command: { kind: 'pause-resync', ...target }, why: `the replica on ${peer} must not be the source of a repair` }
     if (!isUnwanted && paused.has(peer))
@@ -121,10 +129,10 @@ const isFirstSource = ({ self, currentReplicas }: RepairView, ends: readonly Sto
 export const canStopReads = (shown: ShownResource | undefined, connection: Connection): boolean =>
   shown?.quorum === 'off' && isFreezing(shown, connection) && optionsOf(shown, connection)?.allowRemoteRead !== undefined
 
-/** Reports can be missing, as after each new epoch. So a peer that is `avoided` stays suspect until its own agent says otherwise. */
-function isSuspectPeer({ suspects, unread, late, reportOf }: RepairView, peer: string, avoided = unread): boolean {
+/** Reports can be missing, as after each new epoch. So a peer that is not read stays suspect until its own agent says otherwise. */
+function isSuspectPeer({ suspects, unread, late, reportOf }: RepairView, peer: string): boolean {
   const [end] = reportOf(peer) ?? []
-  return suspects.has(peer) || late.has(peer) || (avoided.has(peer) && end?.isOwnUpToDate !== true && end?.isClient !== true)
+  return suspects.has(peer) || late.has(peer) || (unread.has(peer) && end?.isOwnUpToDate !== true && end?.isClient !== true)
 }
 
 /** A diskless writer must not read from a suspect replica, unless that is its last one. */
