@@ -14,6 +14,7 @@ import { API_NAME, HOST, type NodePlace } from './network.ts'
 
 interface MachineOptions {
   readonly keeper: ProcessKeeper
+  readonly places: readonly NodePlace[]
   readonly systemDisk: string
   readonly sharedDisks: readonly SharedDisk[]
   readonly kubeconfigFile: string
@@ -53,7 +54,10 @@ export const CPUS = (/Cpus_allowed_list:\s*(\S+)/.exec(readFileSync('/proc/self/
     const [first = 0, last = first] = range.split('-').map(Number)
     return Array.from({ length: last - first + 1 }, (_, index) => first + index)
   })
-let started = 0
+
+/** Where nodes must share a CPU, the two with the replicas do. */
+const cpuOf = ({ name }: NodePlace, all: readonly NodePlace[]): number | undefined =>
+  CPUS[(all.length <= CPUS.length ? all.findIndex((one) => one.name === name) : Number(name.slice(1)) - 1) % CPUS.length]
 
 async function runOn({ name, address }: NodePlace, command: string): Promise<string> {
   const socket = connect({ host: address, port: SHELL_PORT, signal: AbortSignal.timeout(Math.round(stretched(60_000))) })
@@ -96,7 +100,7 @@ export async function makeMachine(options: MachineOptions, node: NodePlace): Pro
   const disks = [join(folder, 'disk'), ...sharedDisks.map(({ file }) => file)].map((file, index) => `ubd${index}c=${file}`)
   const network = `vec0:transport=raw,ifname=node-${name},depth=64,gro=0,mac=02:00:00:00:00:${name}`
   const args = [...KERNEL_ARGUMENTS, ...disks, network, `hostfs=${shared}`, `uml_dir=${folder}`]
-  const cpu = CPUS[started++ % CPUS.length]
+  const cpu = cpuOf(node, options.places)
   let running: Program | undefined
   const isOn = (): boolean => running?.isRunning() === true
   const logFile = join(keeper.directory, 'logs', `${name}.log`)

@@ -62,7 +62,7 @@ export async function startLab(systemDisk: string, nodesPerRoom: number, print: 
   const kubeconfigFile = cluster.kubeconfigWith(cluster.adminToken, `https://${API_NAME}`)
   const sharedDisks = await makeSharedDisks(join(keeper.directory, 'storage'))
   const stopping = new AbortController()
-  const options = { keeper, systemDisk, sharedDisks, kubeconfigFile, stopped: stopping.signal }
+  const options = { keeper, places, systemDisk, sharedDisks, kubeconfigFile, stopped: stopping.signal }
   const ownDisks = new Map(PIRAEUS ? places.map(({ name }) => [name, makeBackingDisks(join(keeper.directory, name), sharedDisks)]) : [])
   const machines = await Promise.all(
     places.map((node) => makeMachine({ ...options, sharedDisks: ownDisks.get(node.name) ?? sharedDisks }, node)),

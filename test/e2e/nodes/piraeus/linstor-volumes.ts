@@ -26,6 +26,7 @@ export const FAST_PING = { 'DrbdOptions/Net/ping-int': '1' }
 export const FREEZE_MODE = {
   'DrbdOptions/Net/fencing': 'resource-and-stonith',
   'DrbdOptions/Resource/quorum': 'off',
+  'DrbdOptions/Resource/on-suspended-primary-outdated': 'disconnect',
 }
 
 /** Reads the path, or posts the body to it. */

@@ -13,8 +13,8 @@ export interface Attachment extends ApiObject {
 
 const TAINTS = [FENCED_TAINT_KEY, 'node.kubernetes.io/out-of-service']
 
-/** @returns `start`, to be called at the fault, and `end`, which gives one line for each change since then */
-export async function watchTimeline({ cluster: { client } }: Lab): Promise<{ start: () => void; end: () => readonly string[] }> {
+/** Does the work, which calls `start` at the fault. Then prints one line for each change since the fault. */
+export async function withTimeline<T>({ cluster: { client }, print }: Lab, work: (start: () => void) => Promise<T>): Promise<T> {
   const seen = new Set<string>()
   const lines: string[] = []
   let startedMs: number | undefined
@@ -40,11 +40,13 @@ export async function watchTimeline({ cluster: { client } }: Lab): Promise<{ sta
     }),
   ]
   await Promise.all(watches.map(({ listed }) => listed))
-  return {
-    start: () => void (startedMs = performance.now()),
-    end: () => {
-      for (const watch of watches) watch.stop()
-      return lines
-    },
+  try {
+    return await work(() => {
+      print('  the fault')
+      startedMs = performance.now()
+    })
+  } finally {
+    for (const watch of watches) watch.stop()
+    for (const line of lines) print(`    ${line}`)
   }
 }

@@ -2,7 +2,7 @@
 import { VM_IMAGE } from '../build/images.ts'
 import type { Lab } from '../lab/real-nodes.ts'
 import { inSatellite, isInSync, linstor } from '../piraeus/linstor-volumes.ts'
-import { type Attachment, watchTimeline } from '../piraeus/timeline.ts'
+import { type Attachment, withTimeline } from '../piraeus/timeline.ts'
 import { VMS } from '../vm/disks.ts'
 import { createClaim } from '../vm/vm-workload.ts'
 import { prepareDiskless } from './diskless.ts'
@@ -83,11 +83,11 @@ export const disklessAttach: NodeScenario = {
     await startOn(lab, 'a1')
     await prepareDiskless(lab)
     await lab.cluster.kubectl('cordon', 'b1')
-    const timeline = await watchTimeline(lab)
     const lostAt = new Date()
-    timeline.start()
-    const { requestedMs, attachedMs } = await timeAttach(lab, () => stalledBy(lab, a1.powerOff).then(() => untilOpenOn(lab, 'b2')))
-    for (const line of timeline.end()) lab.print(`    ${line}`)
+    const { requestedMs, attachedMs } = await withTimeline(lab, (start) => {
+      start()
+      return timeAttach(lab, () => stalledBy(lab, a1.powerOff).then(() => untilOpenOn(lab, 'b2')))
+    })
     const freeMs = Math.max(...(await releaseTimesMs(lab, b2.name, lostAt)))
     await lab.cluster.kubectl('uncordon', 'b1')
     const unfenced = await unfenceAll(lab, [a1])

@@ -4,7 +4,7 @@ import type { Machine } from '../lab/machines.ts'
 import { betweenRooms } from '../lab/network.ts'
 import type { Lab } from '../lab/real-nodes.ts'
 import { HAS_FREEZE_MODE, HAS_TIE_BREAKER, NAMESPACE } from '../piraeus/piraeus-folder.ts'
-import { watchTimeline } from '../piraeus/timeline.ts'
+import { withTimeline } from '../piraeus/timeline.ts'
 import { allowsTwoPrimaries, areOnline, isInSync } from '../piraeus/linstor-volumes.ts'
 import { VMS } from '../vm/disks.ts'
 import { AGENT_PROCESS, agentPage, holdsForAll, inSeconds, machinesIn, type NodeScenario, writingRuns } from './state.ts'
@@ -43,21 +43,16 @@ async function proofsOfGuests({ cluster }: Lab): Promise<readonly string[]> {
 }
 
 /** @param proofs those that the failover may use */
-export async function timedFailOver(lab: Lab, lost: Machine, proofs: readonly string[], fault: () => unknown): Promise<string> {
-  const timeline = await watchTimeline(lab)
-  try {
+export const timedFailOver = (lab: Lab, lost: Machine, proofs: readonly string[], fault: () => unknown): Promise<string> =>
+  withTimeline(lab, async (start) => {
     const result = await failOver(lab, lost, () => {
-      lab.print('  the fault')
-      timeline.start()
+      start()
       return fault()
     })
     const used = await proofsOfGuests(lab)
     assert.ok(used.length > 0 && used.every((proof) => proofs.includes(proof)), `the proofs were ${used.join(', ')}`)
     return `${result}; proof ${[...new Set(used)].join(' and ')}`
-  } finally {
-    for (const line of timeline.end()) lab.print(`    ${line}`)
-  }
-}
+  })
 
 export const powerOffRoom = (lab: Lab, { room }: Machine): Promise<unknown> =>
   Promise.all(machinesIn(lab, room).map((one) => one.powerOff()))

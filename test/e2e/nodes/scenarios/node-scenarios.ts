@@ -13,6 +13,7 @@ import { agentHung, agentKilled, hostShutdown, machinePaused, outOfMemory } from
 import { agentStall, restartInMaintenance, switchRestart, switchRestartWithOtherVolume } from './everyday-faults.ts'
 import { powerLoss, taintBaseline } from './power-loss.ts'
 import { privileges } from './privileges.ts'
+import { lossesDuringResync } from './resync.ts'
 import { bootWithoutApi, confirmDeadOnHost, earlyReturn, linkCut } from './room-faults.ts'
 import { SITE_SCENARIOS } from './site.ts'
 import { upgrade } from './upgrade.ts'
@@ -36,7 +37,7 @@ export const ALL_SCENARIOS = [
   switchRestart,
   restartInMaintenance,
   ...MAIN_SCENARIOS,
-  ...(HAS_TIE_BREAKER ? [disklessAttach, ...SITE_SCENARIOS] : []),
+  ...(HAS_TIE_BREAKER ? [lossesDuringResync, disklessAttach, ...SITE_SCENARIOS] : []),
   powerLoss(true),
   earlyReturn,
   agentHung,

@@ -8,12 +8,15 @@ import { VMS } from '../vm/disks.ts'
 import { createVmWorkload } from '../vm/vm-workload.ts'
 import { agentPage, bootIdOf, hasKilled, holdsForAll, inSeconds, isReady, mayRun, taintKeysOf, writingRuns } from './state.ts'
 
+export const untilSchedulable = (lab: Lab): Promise<number> =>
+  lab.until('all nodes accept pods', () =>
+    holdsForAll(lab.machines, async (machine) => (await isReady(lab, machine)) && (await taintKeysOf(lab, machine)).length === 0),
+  )
+
 /** Creates the VMs on a node, or moves them there. */
 export async function placeVms(lab: Lab, name: string): Promise<Machine> {
   const areThere = (): boolean => writingRuns(lab).filter(({ node }) => node === name).length === VMS.length
-  await lab.until('all nodes accept pods', () =>
-    holdsForAll(lab.machines, async (machine) => (await isReady(lab, machine)) && (await taintKeysOf(lab, machine)).length === 0),
-  )
+  await untilSchedulable(lab)
   if (!areThere()) {
     const others = `--selector=kubernetes.io/hostname!=${name}`
     await lab.cluster.kubectl('cordon', others)

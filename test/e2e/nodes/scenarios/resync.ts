@@ -1,0 +1,67 @@
+/** Each room is lost in turn while a resync of the file guest's volume from a1 to b1 is paused. The guests start on b2. */
+import assert from 'node:assert/strict'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { stretched } from '../../../support/timing.ts'
+import type { Lab } from '../lab/real-nodes.ts'
+import { inSatellite } from '../piraeus/linstor-volumes.ts'
+import { withTimeline } from '../piraeus/timeline.ts'
+import { prepareDiskless } from './diskless.ts'
+import { powerOffRoom, timedFailOver } from './drbd.ts'
+import { agentPage, inSeconds, machinesIn, type NodeScenario, writingRuns } from './state.ts'
+import { unfenceAll, untilSchedulable } from './steps.ts'
+
+const RESOURCE = 'pvc-file'
+/** An agent reads DRBD's state and reports it to the others within this time. */
+const REPORTED_MS = 5_000
+
+const untilResyncing = (lab: Lab): Promise<number> =>
+  lab.until('b1 is the target of a resync', async () =>
+    /disk:Inconsistent[^]*SyncT/.test(await inSatellite(lab.machine('b1'), `drbdsetup status ${RESOURCE}`)),
+  )
+
+/** Only the coordinator reports the members. */
+const untilVoting = (lab: Lab): Promise<number> =>
+  lab.until('all nodes vote', async () => {
+    const pages = await Promise.all(lab.machines.map((machine) => agentPage(machine, 'metrics')))
+    const voters = pages.join('\n').match(/^roomfence_member_state\{.*\} 0$/gm)
+    return voters?.length === lab.machines.length
+  })
+
+/** Room B is lost with both guests and the target. They must restart on a1, the only complete replica, without an operator. */
+async function loseTarget(lab: Lab): Promise<string> {
+  const b2 = await prepareDiskless(lab)
+  await inSatellite(lab.machine('a1'), `drbdadm pause-sync ${RESOURCE}:b1`)
+  await inSatellite(lab.machine('b1'), `drbdadm invalidate ${RESOURCE}`)
+  await untilResyncing(lab)
+  await sleep(stretched(REPORTED_MS))
+  await untilResyncing(lab)
+  // A target states no freeze mode, so its volume waits for the timed proof.
+  const result = await timedFailOver(lab, b2, ['storage', 'timed'], () => powerOffRoom(lab, b2))
+  return `${result}; ${await unfenceAll(lab, machinesIn(lab, b2.room))}`
+}
+
+/** Room B then returns, and room A is lost before the resync has ended. Only the guest of that volume stays down, until a1 returns. */
+export const lossesDuringResync: NodeScenario = {
+  name: 'drbd-losses-during-resync',
+  run: async (lab) => {
+    const a1 = lab.machine('a1')
+    const first = await loseTarget(lab)
+    await untilSchedulable(lab)
+    await untilResyncing(lab)
+    await untilVoting(lab)
+    const lostMs = performance.now()
+    const restarted = () => writingRuns(lab).filter(({ firstMs }) => firstMs > lostMs)
+    const tookMs = await withTimeline(lab, async (start) => {
+      start()
+      await a1.powerOff()
+      return lab.until('the block guest writes in room B', () => restarted().some(({ vm }) => vm === 'block'))
+    })
+    assert.deepEqual(
+      restarted().map(({ vm }) => vm),
+      ['block'],
+    )
+    const unfenced = await unfenceAll(lab, [a1])
+    await lab.until('both guests write', () => restarted().length === 2)
+    return `room B: ${first}; room A: the block guest writes again after ${inSeconds(tookMs)}; ${unfenced}`
+  },
+}
