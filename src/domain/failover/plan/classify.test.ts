@@ -227,7 +227,7 @@ describe('the classes of the pods of one snapshot', () => {
   })
 
   test('a pending hot-plugged claim counts once a pod of its own namespace has it', () => {
-    const instance = withInstance({ claims: ['db', 'new'], hotplug: { claims: ['new'], pendingClaims: ['new'] } as never })
+    const instance = withInstance({ claims: ['db', 'new'], hotplug: { claims: ['new'], pendingClaims: ['new'] } })
     const unknownWith = (namespace: string) => {
       const user = examplePod('user', { namespace, volumes: [{ kind: 'claim', claim: 'new', isReadOnly: false }] })
       return classified({ pods: [exampleLauncher('db'), user], ...instance })[0]?.unknownClaims.length
