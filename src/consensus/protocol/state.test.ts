@@ -78,6 +78,7 @@ const writers: Readonly<Record<string, Readonly<Record<string, readonly string[]
     storageAtMs: ['step'],
     ackedAtMs: ['step'],
     statement: ['step'],
+    consentedSinceMs: ['step'],
     incarnation: ['step'],
     copiedAs: ['step'],
     epoch: ['step'],
