@@ -33,7 +33,11 @@ export interface Lab {
 
 const MAX_WAIT_MS = 240_000
 const KUBEVIRT = {
-  configuration: { developerConfiguration: { useEmulation: true } },
+  configuration: {
+    developerConfiguration: { useEmulation: true },
+    // The handlers have no certificates for each other, and the nodes have no SELinux.
+    migrations: { disableTLS: true, matchSELinuxLevelOnMigration: false },
+  },
   controllerFlags: [`--launcher-image=${LAUNCHER_IMAGE}`],
 }
 

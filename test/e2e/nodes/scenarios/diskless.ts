@@ -43,10 +43,14 @@ const disklessRemoved: NodeScenario = {
   },
 }
 
-/** Both guests write on b2, in freeze mode. */
-export async function prepareDiskless(lab: Lab): Promise<Machine> {
+export async function ensureFreezeMode(lab: Lab): Promise<void> {
   const properties = await linstor<Record<string, string>>('controller/properties')
   if (Object.entries(FREEZE_MODE).some(([key, value]) => properties[key] !== value)) await turnOnFreezeMode(lab)
+}
+
+/** Both guests write on b2, in freeze mode. */
+export async function prepareDiskless(lab: Lab): Promise<Machine> {
+  await ensureFreezeMode(lab)
   const b2 = await prepareDrbdOn(lab, 'b2', true)
   assert.equal((await inSatellite(b2, 'drbdsetup status')).match(/role:Primary\s+disk:Diskless/g)?.length, VMS.length)
   return b2

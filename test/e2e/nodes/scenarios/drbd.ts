@@ -25,13 +25,17 @@ const untilLeading = (lab: Lab, from: 'outside' | 'linstor-'): Promise<unknown> 
     return holders.split(' ').filter((holder) => holder.startsWith(from)).length === 2
   })
 
-async function prepareVolumesOn(lab: Lab, name: string, hasFreezeMode = HAS_FREEZE_MODE): Promise<Machine> {
+export async function untilVolumesAreReady(lab: Lab, hasFreezeMode: boolean): Promise<void> {
   await lab.until('all satellites are online', areOnline)
   await lab.until('the replicas are in sync', () => isInSync(lab.machine('a1')))
   // An agent reads changed options only every few seconds.
   const knowsFreezeMode = async (one: Machine) =>
     /^roomfence_storage_resources_without_freeze_mode\{.*\} 0$/m.test(await agentPage(one, 'metrics'))
   if (hasFreezeMode) await lab.until('all agents know of freeze mode', () => holdsForAll(lab.machines, knowsFreezeMode))
+}
+
+async function prepareVolumesOn(lab: Lab, name: string, hasFreezeMode = HAS_FREEZE_MODE): Promise<Machine> {
+  await untilVolumesAreReady(lab, hasFreezeMode)
   return prepareOn(lab, name)
 }
 

@@ -17,6 +17,7 @@ import { lossesDuringResync } from './resync.ts'
 import { bootWithoutApi, confirmDeadOnHost, earlyReturn, linkCut } from './room-faults.ts'
 import { SITE_SCENARIOS } from './site.ts'
 import { upgrade } from './upgrade.ts'
+import { evacuation } from './whole-stack.ts'
 
 /** These run before the installation. */
 export const BASELINES = [taintBaseline(false), taintBaseline(true)]
@@ -49,4 +50,5 @@ export const ALL_SCENARIOS = [
   privileges,
   bootWithoutApi,
   ...(LAUNCHER_ROOT ? [kubeVirtPowerLoss] : []),
+  ...(LAUNCHER_ROOT && HAS_TIE_BREAKER ? [evacuation] : []),
 ]

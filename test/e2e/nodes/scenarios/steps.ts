@@ -13,18 +13,40 @@ export const untilSchedulable = (lab: Lab): Promise<number> =>
     holdsForAll(lab.machines, async (machine) => (await isReady(lab, machine)) && (await taintKeysOf(lab, machine)).length === 0),
   )
 
+export const untilSurvivable = (lab: Lab): Promise<number> =>
+  lab.until('either room can be lost', () =>
+    holdsForAll(
+      lab.machines,
+      async (one) => (await agentPage(one, 'metrics')).match(/^roomfence_room_survivable\{.*\} 1$/gm)?.length === 2,
+    ),
+  )
+
+/** Does the work while no new pod can start on these nodes. */
+export async function whileCordoned<T>({ cluster }: Lab, names: readonly string[], work: () => Promise<T>): Promise<T> {
+  await cluster.kubectl('cordon', ...names)
+  try {
+    return await work()
+  } finally {
+    await cluster.kubectl('uncordon', ...names)
+  }
+}
+
+/** Does the work while new pods can start only on this node. */
+export function onlyOn<T>(lab: Lab, name: string, work: () => Promise<T>): Promise<T> {
+  const others = lab.machines.map((machine) => machine.name).filter((other) => other !== name)
+  return whileCordoned(lab, others, work)
+}
+
 /** Creates the VMs on a node, or moves them there. */
 export async function placeVms(lab: Lab, name: string): Promise<Machine> {
   const areThere = (): boolean => writingRuns(lab).filter(({ node }) => node === name).length === VMS.length
   await untilSchedulable(lab)
-  if (!areThere()) {
-    const others = `--selector=kubernetes.io/hostname!=${name}`
-    await lab.cluster.kubectl('cordon', others)
-    if (lab.runs().length === 0) for (const vm of VMS) await createVmWorkload(lab.cluster.client, vm)
-    else await lab.cluster.kubectl('delete', 'pods', '--selector=vm', `--field-selector=spec.nodeName!=${name}`, '--wait=false')
-    await lab.until(`both guests write on ${name}`, areThere)
-    await lab.cluster.kubectl('uncordon', others)
-  }
+  if (!areThere())
+    await onlyOn(lab, name, async () => {
+      if (lab.runs().length === 0) for (const vm of VMS) await createVmWorkload(lab.cluster.client, vm)
+      else await lab.cluster.kubectl('delete', 'pods', '--selector=vm', `--field-selector=spec.nodeName!=${name}`, '--wait=false')
+      await lab.until(`both guests write on ${name}`, areThere)
+    })
   assert.ok(lab.machine(name).hasMounted(), `the console of ${name} does not show its mount`)
   return lab.machine(name)
 }
@@ -32,12 +54,7 @@ export async function placeVms(lab: Lab, name: string): Promise<Machine> {
 /** The start of a scenario: both VMs run on this node, and every agent reports that either room can be lost. */
 export async function prepareOn(lab: Lab, name: string): Promise<Machine> {
   const machine = await placeVms(lab, name)
-  await lab.until('either room can be lost', () =>
-    holdsForAll(
-      lab.machines,
-      async (one) => (await agentPage(one, 'metrics')).match(/^roomfence_room_survivable\{.*\} 1$/gm)?.length === 2,
-    ),
-  )
+  await untilSurvivable(lab)
   return machine
 }
 

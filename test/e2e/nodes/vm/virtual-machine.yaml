@@ -6,6 +6,7 @@ spec:
   template:
     spec:
       terminationGracePeriodSeconds: 0
+      evictionStrategy: LiveMigrate
       dnsPolicy: Default
       domain:
         # Its first two digits must not be the name of a node.
@@ -16,5 +17,5 @@ spec:
           autoattachGraphicsDevice: false
           autoattachMemBalloon: false
           autoattachSerialConsole: false
-          disks: [{ name: disk, disk: { bus: virtio } }]
+          disks: [{ name: disk, disk: { bus: virtio }, bootOrder: 1 }]
       volumes: [{ name: disk, persistentVolumeClaim: { claimName: block } }]
