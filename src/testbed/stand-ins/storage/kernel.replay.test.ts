@@ -38,6 +38,8 @@ async function startReplay({ isFreezeMode, tieBreaker, rrConflict }: Recording) 
   const { network, a, b, diskless, reboot } = await pair({
     freeze: isFreezeMode,
     pingTimeoutMs: 600,
+    // The recordings were made with it.
+    onSuspendedPrimaryOutdated: 'force-secondary',
     ...third,
     ...(rrConflict && { rrConflict }),
   })
