@@ -399,7 +399,7 @@ spec:
           annotations:
             runbook_url: docs/runbook.md#roomfencefreezemodemissing
             summary: '{{ $value }} DRBD resources on {{ $labels.agent_node }} are not in freeze mode'
-            description: 'Some DRBD volumes lack freeze mode. Their failover takes about 20 s longer. Do: set the options that `roomfence status` names.'
+            description: 'Some DRBD volumes lack freeze mode. Their failover takes about 20 s longer. Do: set the options that `roomfence status` names. During a resync, wait.'
         - alert: RoomfenceConditionCritical
           expr: max by (cluster, id, subject, summary, next) (roomfence_condition_alert{severity="critical"}) > 0
           labels: { severity: critical }
