@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { AWAY, volumeWith, WRITER } from '../../../../test/support/repair-readings.ts'
 import { quietView } from '../../../../test/support/survivor-views.ts'
 import { alarmsOf } from './alarms.ts'
 import type { Connection, PeerVolume, Resource } from '../model.ts'
@@ -40,4 +41,14 @@ test('a connected replica that the writer sees as Outdated raises an alarm, and 
   const syncing = withPeer(skipped, {}, { replicationState: 'SyncSource' })
   expect(kinds(syncing, 'node-b1')).toEqual([])
   expect(planSurvivor({ ...fenced, resource: syncing })).toMatchObject({ kind: 'run', command: { kind: 'disconnect-force' } })
+})
+
+test('a suspect replica calls an operator only if every other replica is suspect too, and not while one is merely away', () => {
+  const textWith = (...suspects: readonly string[]) => {
+    const resource = volumeWith({ a1: AWAY, a2: WRITER, b2: {} })
+    const volume = { resource, saved: { suspicion: { kind: 'full' } }, suspects: new Map(suspects.map((peer) => [peer, 'full'])) } as const
+    return alarmsOf(volume, { living: new Set(), self: 'b1', mayRepair: true, nowMs: 0 })[0]?.text
+  }
+  expect(textWith('b2')).toContain(repairAdvice('this node'))
+  expect(textWith('a1', 'b2')).toContain('an operator must choose')
 })

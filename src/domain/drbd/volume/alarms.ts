@@ -30,13 +30,15 @@ export interface AlarmFacts {
 interface AlarmedVolume {
   readonly resource: Resource
   readonly saved: Omit<SavedVolume, 'touched' | 'unlocked' | 'stated'>
+  /** The peers whose replica any agent suspects. */
+  readonly suspects?: ReadonlyMap<string, unknown>
   readonly stalls?: Stalls
   readonly refusals?: Refusals
 }
 
 const RUNBOOK = 'docs/runbook.md#roomfencereplicaskipped'
 
-export function alarmsOf({ resource, saved, stalls, refusals }: AlarmedVolume, facts: AlarmFacts): readonly Alarm[] {
+export function alarmsOf({ resource, saved, suspects, stalls, refusals }: AlarmedVolume, facts: AlarmFacts): readonly Alarm[] {
   const { name, suspended } = resource
   const isWriter = resource.role === 'Primary'
   const alarms: Alarm[] = []
@@ -81,8 +83,10 @@ export function alarmsOf({ resource, saved, stalls, refusals }: AlarmedVolume, f
       `the replicas of ${name} here and on ${peer} differ, and nothing shows which is right: choose the one to keep (${RUNBOOK})`,
     )
   if (!saved.suspicion) return alarms
-  const hasSource = saved.rollbackSource !== facts.self
-  const next = hasSource ? advice('this node') : `no other replica is above suspicion, so it cannot be repaired automatically (${RUNBOOK})`
+  const others = resource.connections.filter((one) => !isDisklessPeer(one))
+  const next = others.every(({ peer }) => suspects?.has(peer))
+    ? `every replica is suspect, so an operator must choose the one to keep (${RUNBOOK})`
+    : advice('this node')
   raise('replica-skipped', facts.self, `this node's replica of ${name} is suspect, because DRBD may have left writes off it: ${next}`)
   return alarms
 }
