@@ -66,6 +66,8 @@ describe('a peer is accused', () => {
   test('in full if this replica is suspect and resyncs it', () => {
     const source = withB1({ replicationState: 'SyncSource', peerDiskState: 'Inconsistent', outOfSyncKib: 4 })
     expect([need(source, { isSuspect: true }), need(source)]).toEqual(['full', undefined])
+    const saying = (suspicion: 'full' | 'copying') => need(source, { isSuspect: true, said: { b1: { repair: { suspicion } } } })
+    expect([saying('copying'), saying('full')]).toEqual(['full', undefined])
   })
 })
 

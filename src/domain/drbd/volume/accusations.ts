@@ -96,10 +96,11 @@ function sighting(connection: Connection, wasAwaited: boolean, reading: Accusati
     rise !== undefined ||
     (isOnlySource && previous !== undefined && (isConnectedUpToDate(connection) || hasLostMarks(connection, previous)))
   const isAccusedByClient = resource.connections.some((one) => isDisklessPeer(one) && accusationIn(endTo(reportOf(one.peer), peer)))
-  const isAdopted = reportOf(peer)?.ends[0]?.repair?.suspicion !== undefined
+  const adopted = reportOf(peer)?.ends[0]?.repair?.suspicion
+  const isAdopted = adopted !== undefined
   if ((wasAwaited && isLeftAlone) || (isAccusedByClient && !isAdopted)) return { need: 'full', signal }
-  if (reading.isSuspect && isResynced(connection, reading) && isSyncedFromHere(connection) && markedKib(connection) > 0)
-    return { need: 'full', signal }
+  const isCopiedTo = isResynced(connection, reading) && isSyncedFromHere(connection) && markedKib(connection) > 0
+  if (reading.isSuspect && isCopiedTo && adopted !== 'full') return { need: 'full', signal }
   if (rise !== undefined) return { need: 'marks', signal: rise }
   const isMissed = !isAdopted && (hasGainedMarks(connection, reading) || isSkipped(resource, connection))
   return isMissed ? { need: wasAwaited ? 'full' : 'marks', signal } : undefined
