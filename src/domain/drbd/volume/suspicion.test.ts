@@ -68,6 +68,17 @@ describe('a replica does not become suspect', () => {
     expect([afterRise(AWAY), afterRise(AWAY, true, 'Inconsistent')]).toEqual(['marks', 'marks'])
   })
 
+  test('by a rise while its resync target is away, if that reports an incomplete disk', () => {
+    const a1: End = { ...AWAY, peerDiskState: 'Inconsistent' }
+    const previous = volumeWith({ a1, a2: { ...WRITER, ...AWAY } }, { disk: 'Outdated' })
+    const afterRise = (said: Said) => next(undefined, risen({ a1 }), { previous, said })
+    expect([afterRise({ a1: { repair: { isIncomplete: true } } }), afterRise({ a1: {} }), afterRise({})]).toEqual([
+      undefined,
+      'marks',
+      'marks',
+    ])
+  })
+
   test('by its marks for a survivor that is suspect itself', () => {
     const change = { previous: volumeWith({ a1: { ...AWAY, outOfSyncKib: 8 } }), isFenced: (node: string) => node === 'b1' }
     expect(next(undefined, volumeWith({ a1: {} }), change, ['a1'])).toBeUndefined()
@@ -161,7 +172,7 @@ test('a running resync from a suspect replica spoils only a copy that still has 
   expect([after(copying, 4), after(copying, 0), after(undefined, 4)]).toEqual(['full', 'copying', undefined])
 })
 
-test('the only replica of a writer is above suspicion only if an earlier reading shows that it was not resynced', () => {
+test('the only replica of a writer stays free of suspicion only if an earlier reading shows that it was not resynced', () => {
   const alone = volumeWith({ a2: WRITER })
   const kinds = [alone, { ...alone, resyncs: 1 }, undefined].map((previous) => next(undefined, risen({}), { previous }))
   expect(kinds.map((kind) => kind !== undefined)).toEqual([false, true, true])

@@ -149,15 +149,16 @@ function unsharedWrites(reading: RepairReading, isSuspect: (peer: string) => boo
 }
 
 /** A writer needs one UpToDate replica for each write. If no other can have been that one, this replica has missed nothing. */
-function isOnlyReplica({ resource, previous, isTakenOver }: RepairReading): boolean {
+function isOnlyReplica({ resource, previous, isTakenOver, reportOf }: RepairReading): boolean {
   if (previous === undefined || hasDisk(previous, 'Inconsistent') || previous.resyncs !== resource.resyncs) return false
   return resource.connections.every((now) => {
     const both = [now, connectionTo(previous, now.peer)]
-    const isAway = isTakenOver(now.peer) && both.every((one) => one?.connectionState !== 'Connected')
-    const isUseless = both.every(
-      (one) => one?.connectionState === 'Connected' && (hasDisk(one, 'Inconsistent') || hasDisk(one, 'Diskless')),
-    )
-    return isDisklessPeer(now) || (both[1]?.losses === now.losses && (isAway || isUseless))
+    const isSteady = both[1]?.losses === now.losses
+    const isAway = isSteady && isTakenOver(now.peer) && both.every((one) => one?.connectionState !== 'Connected')
+    // DRBD keeps showing a lost resync target as Inconsistent. Only its own agent knows whether the resync had ended.
+    const isInView = isSteady && both.every((one) => one?.connectionState === 'Connected')
+    const isIncomplete = both.every((one) => one !== undefined && (hasDisk(one, 'Inconsistent') || hasDisk(one, 'Diskless')))
+    return isDisklessPeer(now) || isAway || (isIncomplete && (isInView || reportOf(now.peer)?.ends[0]?.repair?.isIncomplete === true))
   })
 }
 
