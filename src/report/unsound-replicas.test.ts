@@ -5,7 +5,11 @@ import type { VirtualMachineInstanceView } from '../lib/kubernetes/kubevirt.ts'
 import { unsoundReplicas } from './unsound-replicas.ts'
 
 const instance = { namespace: 'shop', name: 'db', claims: ['root'] } as unknown as VirtualMachineInstanceView
-const inventory = { instances: new Map([['shop/db', instance]]), resources: new Map([['shop/root', 'used']]) }
+const inventory = {
+  instances: new Map([['shop/db', instance]]),
+  resources: new Map([['shop/root', 'used']]),
+  drbdResources: new Set(['used']),
+}
 
 /** The volume has replicas on a1 and b1, whose reports differ from healthy ones by these fields. */
 function found(resource: string, ofA1: object, ofB1: object, hasInventory = true) {

@@ -85,8 +85,14 @@ export function stepFor(resource: string, replicas: readonly Replica[]): Advice 
     }
   const [failed] = having('failed')
   if (failed) return { reason: `the disk on ${failed.node} has failed`, next: 'docs/drbd-repairs.md, "A failed disk"' }
-  if (having('resyncing').length > 0)
-    return { reason: `${listed(having('resyncing'))} is resyncing`, next: `wait, and keep ${listed(having('current'))} running` }
+  const [target] = having('resyncing')
+  if (target) {
+    const keep = `keep ${listed(having('current'))} running`
+    return {
+      reason: `${listed(having('resyncing'))} is resyncing`,
+      next: target.resync?.kibPerSecond ? `wait, and ${keep}` : `${keep}. If no resync makes progress: ${drbdStatus(resource, target)}`,
+    }
+  }
   if (having('suspect').length > 0)
     return {
       reason: `the replica on ${listed(having('suspect'))} may lack writes`,

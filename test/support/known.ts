@@ -71,7 +71,7 @@ export function healthy(membership = first): { readonly made: Agent; readonly kn
       { driver: 'rbd.csi.example.com', prefers: 'none' },
     ],
     count: counted(),
-    inventory: { instances: new Map(), resources: new Map() },
+    inventory: { instances: new Map(), resources: new Map(), drbdResources: new Set() },
     paths: ['node', 'storage'],
     heardOnMs: new Map(peers.flatMap((node) => [[`${node} node`, AT_MS] as const, [`${node} storage`, AT_MS] as const])),
   }

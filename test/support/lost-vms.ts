@@ -53,5 +53,6 @@ export function inventoryOf(nodes: Readonly<Record<string, string>>): VmInventor
     metadata: { ...metadata, name },
     spec: { volumes: [{ persistentVolumeClaim: { claimName: name } }] },
   }))
-  return { instances: liveOf(...instances).instances, resources: new Map(Object.keys(nodes).map((name) => [`shop/${name}`, name])) }
+  const resources = new Map(Object.keys(nodes).map((name) => [`shop/${name}`, name]))
+  return { instances: liveOf(...instances).instances, resources, drbdResources: new Set(resources.values()) }
 }

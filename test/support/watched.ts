@@ -11,6 +11,7 @@ export interface WatchedOptions {
   readonly membership?: Membership
   /** By node. A node without an entry was just heard. */
   readonly silentMs?: Readonly<Record<string, number>>
+  readonly epochAgeMs?: number
   readonly hasPermit?: boolean
   readonly isApiReachable?: boolean
   readonly stating?: Parameters<typeof heartbeat>[2]
@@ -23,6 +24,7 @@ export function watched(options: WatchedOptions = {}): AgentStatus {
   if (!hasPermit) ackedBy(made, ['a2'], AT_MS)
   for (const node of ['a2', 'b1', 'b2']) made.hear(node, heartbeat(membership, 1, stating), AT_MS - (silentMs[node] ?? 200))
   made.state.process.witness.answeredAtMs = AT_MS
+  Object.assign(made.state.epoch, { learnedAtMs: AT_MS - (options.epochAgeMs ?? 5_000) })
   made.state.process.watchdogMs = 5_000
   made.state.process.isApiReachable = isApiReachable
   made.state.epoch.carriedUntilMs = hasPermit ? AT_MS + 3_000 : -Infinity

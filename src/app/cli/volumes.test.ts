@@ -19,7 +19,11 @@ function factsOf(reports: Readonly<Record<string, readonly StorageEntry[]>>, mem
   state.process.isApiReachable = true
   const instance = { namespace: 'shop', name: 'db', claims: ['root', 'iso'] } as unknown as VirtualMachineInstanceView
   const resources = new Map(Object.entries({ 'shop/root': 'pvc-1', 'shop/iso': 'nfs-7', 'shop/spare': 'pvc-2' }))
-  return { state, inventory: { instances: new Map([['shop/db', instance]]), resources }, reported: (node: string) => reports[node] }
+  return {
+    state,
+    inventory: { instances: new Map([['shop/db', instance]]), resources, drbdResources: new Set<string>() },
+    reported: (node: string) => reports[node],
+  }
 }
 
 const stepOf = (...given: Parameters<typeof factsOf>) => selected(volumesOf(factsOf(...given)), 'pvc-1').volumes[0]?.step
@@ -76,6 +80,7 @@ test.each([
   ['"No current replica is left"', end('b1', { isDetached: true }), end('a1', { isOwnUpToDate: false })],
   ['what it waits for', end('b1', { isPrimary: true, isFrozen: true }), end('a1')],
   ['if that lasts: ROOMFENCE_NODE=b1', end('b1'), end('a1', { isOwnUpToDate: false })],
+  ['If no resync makes progress: ROOMFENCE_NODE=b1', end('b1'), target(GIB)],
 ])('the next step is %s', (next, a1, b1) => {
   expect(stepOf({ a1: [a1], b1: [b1] })?.next).toContain(next)
 })

@@ -2,6 +2,7 @@ import { expect, test } from 'vitest'
 import { healthy, volume } from '../../../test/support/known.ts'
 import { at, inventoryOf, lostFence } from '../../../test/support/lost-vms.ts'
 import { fencing, first, unfencing } from '../../../test/support/protocol-states.ts'
+import { storageEntry } from '../../../test/support/storage-entry.ts'
 import { watched, type WatchedOptions } from '../../../test/support/watched.ts'
 import { nodeId } from '../../consensus/protocol/ids.ts'
 import { nextEpoch, withStanding } from '../../consensus/protocol/membership.ts'
@@ -12,12 +13,16 @@ import { followStalls } from './standstill.ts'
 
 const inventory = inventoryOf({ web: 'a1', mail: 'a2', db: 'b1' })
 const frozen = { problem: null, alarms: [], volumes: [{ ...volume, resource: 'web', isFrozen: true }] }
+const reporting = (ofDb: readonly object[]) => (node: string) =>
+  [{ resource: 'web' }, { resource: 'mail' }, ...(node === 'a1' ? ofDb : [])].map((change) =>
+    storageEntry('b1', { resource: 'db', ...change }),
+  )
 const roomB = (silentMs: number) => ({ b1: silentMs, b2: silentMs })
 const fenced = { membership: fencing(first, 'b1', 'b2'), silentMs: roomB(30_000) }
 const lossesAfter = (fence: Fence) => lossesOf([{ fence, outcomes: vmOutcomes({ fence, nowMs: Date.parse(at(12)) }) }])
 
 function overviewOf({ shell, ...options }: WatchedOptions = {}) {
-  const { answer, summary, steps, site } = watched({ ...options, shell: { inventory, reported: () => [], ...shell } }).overview
+  const { answer, summary, steps, site } = watched({ ...options, shell: { inventory, reported: reporting([{}]), ...shell } }).overview
   return { answer, text: summary.join(' '), steps, vms: Object.fromEntries(site.vms?.map(({ name, state }) => [name, state]) ?? []) }
 }
 
@@ -80,6 +85,32 @@ test('a fence whose object has not been read is under way', () => {
   expect(overviewOf(fenced)).toMatchObject({ answer: 'wait', vms: { db: 'starting' } })
 })
 
+test('a Fence that does not appear is no reason to wait', () => {
+  const { answer, text, steps } = overviewOf({ ...fenced, epochAgeMs: 30_000 })
+  expect([answer, steps[0]?.reason]).toEqual(['act', 'the failover has not begun'])
+  expect(text).not.toMatch(/Nothing to do|under way|restarting/)
+})
+
+test.each([
+  ['was the target of a resync', [{ isOwnUpToDate: false }]],
+  ['was never confirmed', [{ verdict: { isCurrent: false, survivesLoss: false, isPeerClient: false } }]],
+  ['does not exist', []],
+])('a VM whose surviving replica %s is promised no restart, and needs an operator before its proof', (_, ofDb) => {
+  const losses = lossesAfter(lostFence([{ state: 'waiting', reason: 'no storage proof' }], 'Waiting'))
+  const shell = { losses, reported: reporting(ofDb) }
+  expect(overviewOf({ silentMs: roomB(3_000), shell: { reported: shell.reported } }).text).toMatch(/is fenced within 4 s\.$/)
+  expect(overviewOf({ ...fenced, shell })).toMatchObject({
+    answer: 'wait',
+    text: expect.stringMatching(/running\. The failover is under way\.$/),
+  })
+  const later = { ...fenced, epochAgeMs: 10_000 }
+  expect(overviewOf({ ...later, shell })).toMatchObject({ answer: 'act', steps: [{ next: expect.stringMatching(/volumes shop\/db$/) }] })
+  const onOtherStorage = { ...inventory, drbdResources: new Set() }
+  const unreported = (node: string) => (node === 'a2' ? undefined : shell.reported(node))
+  for (const change of [{ reported: reporting([{}]) }, { inventory: onOtherStorage }, { reported: unreported }])
+    expect(overviewOf({ ...later, shell: { ...shell, ...change } }).answer).toBe('wait')
+})
+
 test('a failover that needs an operator gives its command on every agent', () => {
   const operator = { waitingFor: 'nothing proves that b1 stopped', next: 'roomfence confirm-dead --node b1 --by NAME' }
   const fence = lostFence([], 'NeedsOperator')
@@ -122,12 +153,13 @@ test('a node in quarantine counts as back, in its own report and in those of the
   expect(overviewOf({ stating: { isInQuarantine: true } }).text).toMatch(/^a2 is back/)
 })
 
-test('a VM without a VirtualMachine must be created again', () => {
+test.each([
+  ['NoVirtualMachine', /^it has no VirtualMachine, so create it again/],
+  ['Unschedulable', /^if it or a volume is tied to the lost room, bring that back/],
+])('a VM that is down as %s gets its own step', (code, next) => {
   const losses = lossesAfter(lostFence([{ state: 'failed' }]))
-  const vms = losses.vms.map((vm) => ({ ...vm, reason: { code: 'NoVirtualMachine', message: '' } }))
-  expect(overviewOf({ ...fenced, shell: { losses: { ...losses, vms } } }).steps[0]?.next).toMatch(
-    /^it has no VirtualMachine, so create it again/,
-  )
+  const vms = losses.vms.map((vm) => ({ ...vm, reason: { code, message: '' } }))
+  expect(overviewOf({ ...fenced, shell: { losses: { ...losses, vms } } }).steps[0]?.next).toMatch(next)
 })
 
 test('a stall lasts from the first to the last time that the VM is seen frozen', () => {

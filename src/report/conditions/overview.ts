@@ -2,11 +2,13 @@
  * The one report of an agent. It says what is true now, whether an operator must act, and what happened. The text of `roomfence status`,
  * its JSON, the page, the metrics and the published ConfigMap only render it. Pure.
  */
+import { coordinator } from '../../consensus/protocol/contact.ts'
 import { nodeProof } from '../../consensus/protocol/proof.ts'
 import { firstNames, roomText } from '../../consensus/protocol/reasons.ts'
 import { hasPermit } from '../../consensus/protocol/running.ts'
 import { maxFenceMs } from '../../consensus/protocol/timings.ts'
 import type { Stall } from '../../domain/failover/fence/fence.ts'
+import { fullName } from '../../domain/failover/fence/names.ts'
 import type { Incident } from '../../domain/failover/outcome/losses.ts'
 import { newestOutage, type Outage, withoutFenced } from '../../domain/failover/outcome/outages.ts'
 import type { Advice } from '../../lib/problem.ts'
@@ -16,6 +18,7 @@ import { type Resync, resyncOf } from '../volumes.ts'
 import { type AgentFacts, type ClusterCount, roomLosses } from './agent-facts.ts'
 import type { Condition } from './condition.ts'
 import { type Site, type SiteNode, siteOf, type SiteRoom, VM_STATES } from './site.ts'
+import { strandedVms } from './stranded.ts'
 import { durationText, plural } from './vm-lines.ts'
 
 export interface Overview {
@@ -48,6 +51,8 @@ export interface Overview {
 const MAX_LISTED_STALLS = 200
 /** After a room has been silent for this long, a wait that has only just begun is no reason to hope. */
 const OVERDUE_SECONDS = 30
+/** DRBD and the agents judge their replicas within this time after a fence. */
+const JUDGED_AFTER_MS = 10_000
 
 /** The incidents that are not over. If there are none, the newest, unless it would distract from something that happens now. */
 export function currentIncidents({ incidents, outages = [], answer }: Overview) {
@@ -106,8 +111,18 @@ function vmSentence({ counts }: Site, { state }: AgentFacts): string {
   return `VMs: ${parts.join(', ')}${state.process.isApiReachable ? '' : ', as last seen: no API server answers'}.`
 }
 
+const epochAgeMs = ({ state, nowMs }: AgentFacts): number => nowMs - state.epoch.learnedAtMs
+
+/** Whether nodes are fenced, and this agent has not read their Fence. */
+const isFenceUnread = ({ state, losses }: AgentFacts): boolean =>
+  !state.brakes.isDryRun &&
+  (state.durable.membership?.members ?? []).some(
+    ({ standing, lastFence, isInMaintenance }) =>
+      standing === 'fenced' && !isInMaintenance && losses?.fences.some(({ epoch }) => epoch === lastFence) !== true,
+  )
+
 /** The work in progress that needs no operator, and has a known end. */
-function underWay(known: AgentFacts, site: Site, isFenceWaiting: boolean): readonly string[] {
+function underWay(known: AgentFacts, site: Site, isFenceWaiting: boolean, isAnyStranded: boolean): readonly string[] {
   const { state, nowMs, losses } = known
   const { timings } = state
   const members = state.durable.membership?.members ?? []
@@ -122,13 +137,8 @@ function underWay(known: AgentFacts, site: Site, isFenceWaiting: boolean): reado
     const isDue = leftMs > 0 && !isFenceWaiting && hasPermit(state, nowMs) && state.durable.membership?.fencingPausedBy === null
     return isDue && !state.brakes.isDryRun ? [`Unless it is heard again, ${subject} is fenced within ${Math.ceil(leftMs / 1_000)} s.`] : []
   }
-  const fences = losses?.fences ?? []
-  const isUnread = members.some(
-    ({ standing, lastFence, isInMaintenance }) =>
-      standing === 'fenced' && !isInMaintenance && !fences.some(({ epoch }) => epoch === lastFence),
-  )
-  const isExecuting =
-    (isUnread && !state.brakes.isDryRun) || fences.some(({ phase }) => phase === 'Recorded' || phase === 'Acting' || phase === 'Waiting')
+  const isUnread = isFenceUnread(known) && epochAgeMs(known) < 1_000 * OVERDUE_SECONDS
+  const isExecuting = isUnread || losses?.fences.some(({ phase }) => phase === 'Recorded' || phase === 'Acting' || phase === 'Waiting')
   const outcomes = losses?.incidents.flatMap(({ vms }) => vms).filter((vm) => vm.state === 'starting') ?? []
   const starting = isUnread ? (site.counts?.starting ?? 0) : outcomes.length
   const proofInMs = Math.max(
@@ -146,7 +156,10 @@ function underWay(known: AgentFacts, site: Site, isFenceWaiting: boolean): reado
     proofInMs > 0 && !isAllInFreezeMode(known.storage)
       ? `${plural(starting, 'VM restarts', 'VMs restart')} in about ${durationText(Math.ceil(proofInMs / 1_000))}${sooner}.`
       : `${plural(starting, 'VM is', 'VMs are')} restarting.`
-  return [...site.rooms.flatMap(fencedIn), ...(starting > 0 ? [restart] : isExecuting ? ['The failover is under way.'] : [])]
+  return [
+    ...site.rooms.flatMap(fencedIn),
+    ...(starting > 0 && !isAnyStranded ? [restart] : isExecuting ? ['The failover is under way.'] : []),
+  ]
 }
 
 /** The Fences show it before this node learns the epoch. */
@@ -188,14 +201,35 @@ const NO_KNOWN_END: Advice = {
   next: 'run roomfence status on a node of each room, and check their power and links: docs/emergency.md',
 }
 
+/** What keeps a failover from its end, although no Fence says so yet. */
+function unrecordedSteps(known: AgentFacts, stranded: readonly string[]): readonly Advice[] {
+  const { state, nowMs, losses } = known
+  if (isFenceUnread(known) && epochAgeMs(known) >= 1_000 * OVERDUE_SECONDS)
+    return [
+      {
+        reason: 'the failover has not begun',
+        next: `run roomfence status on ${coordinator(state, nowMs) ?? 'a node that runs'}, and read its agent's log`,
+      },
+    ]
+  const awaited = losses?.incidents.flatMap(({ vms, unfenced }) => (unfenced ? [] : vms)).filter((vm) => vm.state === 'starting') ?? []
+  const vms = awaited.map(fullName).filter((vm) => stranded.includes(vm))
+  if (vms.length === 0 || epochAgeMs(known) < JUDGED_AFTER_MS) return []
+  return [
+    {
+      reason: `${firstNames(vms)} cannot restart: no node that runs has a current replica`,
+      next: `bring the lost nodes back. For the other choices: roomfence volumes${vms.length === 1 ? ` ${vms.join()}` : ''}`,
+    },
+  ]
+}
+
 /** @returns the answer, with the steps for now or for later, and the sentences about the work in progress */
-function answerOf(known: AgentFacts, conditions: readonly Condition[], site: Site, isBlind: boolean) {
+function answerOf(known: AgentFacts, conditions: readonly Condition[], site: Site, stranded: readonly string[], isBlind: boolean) {
   // These call an operator only after some seconds, but their next step is known at once.
   const pending = conditions.filter(
     ({ id, isUrgent, severity }) => !isUrgent && severity === 'fail' && (id === 'SilentNotFenced' || id === 'NoPermit'),
   )
   const isFenceWaiting = conditions.some(({ id }) => id === 'SilentNotFenced')
-  const moving = underWay(known, site, isFenceWaiting)
+  const moving = underWay(known, site, isFenceWaiting, stranded.length > 0)
   const nodes = site.rooms.flatMap((room) => room.nodes)
   const isAnySilent = nodes.some(({ state }) => state === 'silent')
   // In dry run, no fence will come.
@@ -213,6 +247,8 @@ function answerOf(known: AgentFacts, conditions: readonly Condition[], site: Sit
     } as const
   const steps = byNextStep(pending)
   if (isBlind) return { answer: 'unknown', steps, moving } as const
+  const unrecorded = unrecordedSteps(known, stranded)
+  if (unrecorded.length > 0) return { answer: 'act', steps: unrecorded, moving: [] } as const
   // A returning node pauses its VMs until its quarantine ends.
   const isReturning = nodes.some(({ state }) => state === 'resyncing')
   const isStill = frozen + unknown > 0 || isAnySilent || nodes.some(({ state }) => state === 'paused')
@@ -256,14 +292,15 @@ export function overviewOf(known: AgentFacts, conditions: readonly Condition[]):
       later: [],
     }
   const blind = blindSpot(known, site)
-  const { answer, steps, moving } = answerOf(known, conditions, site, blind !== undefined)
+  const stranded = strandedVms(known, site)
+  const { answer, steps, moving } = answerOf(known, conditions, site, stranded, blind !== undefined)
   const rooms = site.rooms.flatMap(roomSentences)
   // The last room may not be lost, and the remedy is the return of the other one, which has a condition of its own.
   const isLastRoom = facts.roomLosses.some(({ isFenced }) => isFenced) && conditions.some(({ id }) => id === 'AwaitingUnfence')
   const isRepeated = ({ id, reason }: Condition): boolean => id === 'RoomNotSurvivable' && (isLastRoom || reason === DRY_RUN.reason)
   const later = answer === 'ok' ? byNextStep(conditions.filter((one) => one.severity !== 'info' && !isRepeated(one))) : []
   const exposure = answer === 'ok' ? exposureOf(facts.roomLosses, conditions) : undefined
-  const isIdle = answer === 'wait' ? steps.length === 0 : answer === 'ok' && later.length === 0 && exposure === undefined
+  const isIdle = answer === 'wait' ? steps.length + stranded.length === 0 : answer === 'ok' && later.length === 0 && exposure === undefined
   const ofDryRun = state.brakes.isDryRun ? ['DRY RUN: the VMs of lost nodes will not restart.'] : undefined
   const summary = [
     ...(rooms.length > 0 ? rooms : ['All rooms run.']),

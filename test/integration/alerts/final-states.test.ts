@@ -65,7 +65,7 @@ function surfacesOf([, record, objects]: Row) {
     seen: watched({
       membership: fencing(first, 'b1', 'b2'),
       silentMs,
-      shell: { losses, inventory: { ...liveOf(...objects), resources: new Map() } },
+      shell: { losses, inventory: { ...liveOf(...objects), resources: new Map(), drbdResources: new Set() } },
     }),
   }
 }

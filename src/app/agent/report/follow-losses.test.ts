@@ -1,7 +1,9 @@
 import { expect, onTestFinished, test } from 'vitest'
 import { createFailoverBed, eventually, roomB, unfenceOf } from '../../../../test/support/failover-bed.ts'
 import { testEnv } from '../../../../test/support/env.ts'
-import { agent, first } from '../../../../test/support/protocol-states.ts'
+import { at, instanceOf, inventoryOf, liveOf, lostFence, vmOf } from '../../../../test/support/lost-vms.ts'
+import { agent, fencing, first } from '../../../../test/support/protocol-states.ts'
+import { storageEntry } from '../../../../test/support/storage-entry.ts'
 import { readFence } from '../../../domain/failover/fence/fence-object.ts'
 import { paths } from '../../../lib/kubernetes/resources.ts'
 import { createVm, DEMO_NAMESPACE } from '../../../testbed/stand-ins/cluster/fixtures.ts'
@@ -95,4 +97,37 @@ test('the watch remembers a VM that failed, and not one that was stopped on purp
   bed.cluster.hostChanged('b1')
   await eventually('both have ended', () => !isRunning('stopped') && !isRunning('killed'))
   expect(watch.stopped()).toMatchObject([{ name: 'killed', node: 'b1', kind: 'VirtualMachine' }])
+  watch.review()
+  await expect.poll(() => watch.inventory()?.drbdResources.size).toBeGreaterThan(0)
+})
+
+test('an attachment that is undone and repeated is no progress, so its VM does not start for ever', async () => {
+  const { state } = agent('a1', { durable: { membership: fencing(first, 'b1', 'b2') } })
+  const waiting = { ...instanceOf({ phase: 'Scheduling' }), spec: { volumes: [{ persistentVolumeClaim: { claimName: 'db' } }] } }
+  const { vms, instances } = liveOf(vmOf(), waiting)
+  const fence = lostFence([{ state: 'ordered' }], 'Acting')
+  const world = { second: 20, hasDevice: false }
+  const env = testEnv({
+    state: () => state,
+    nowMs: () => 1_000 * world.second,
+    isoTime: () => at(world.second),
+    client: { list: async () => ({ items: [fence] }), get: async () => new Promise(() => {}) } as never,
+    cluster: { vms: { subscribe: () => ({ isFresh: () => true, items: () => vms, stop: () => {} }) } } as never,
+  })
+  const follower = new IncidentFollower(env, {
+    isCoordinator: () => true,
+    failovers: { underWay: () => [], record: async () => true },
+    instances: { inventory: () => ({ ...inventoryOf({ db: 'b1' }), instances }), stopped: () => [], version: () => 0 },
+    stalls: () => [],
+    actions: () => [],
+    reported: (node) => (node === 'a2' && world.hasDevice ? [storageEntry('a1', { resource: 'db', isClient: true })] : []),
+  })
+  const stateAt = (second: number, hasDevice: boolean) => {
+    Object.assign(world, { second, hasDevice })
+    follower.review()
+    return follower.losses().vms[0]?.state
+  }
+  await expect.poll(() => stateAt(world.second + 1, false)).toBe('starting')
+  const states = [stateAt(100, true), stateAt(150, false), stateAt(200, true), stateAt(220, true)]
+  expect(states).toEqual(['starting', 'starting', 'starting', 'down'])
 })

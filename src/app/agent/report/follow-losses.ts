@@ -45,8 +45,8 @@ export interface IncidentSources {
 interface Followed extends FenceOutcomes {
   /** KubeVirt's objects were read. A judgement of the Fence alone must neither time a VM's return nor be recorded. */
   readonly isObserved: boolean
-  /** How many DRBD devices the survivors have for its VMs, and the wall clock when that number last grew. */
-  readonly devices: { readonly count: number; readonly grewAtMs: number | undefined }
+  /** Every DRBD device that a survivor has had for its VMs, and the wall clock when the last one appeared. A repeated attempt adds none. */
+  readonly devices: { readonly seen: ReadonlySet<string>; readonly grewAtMs: number | undefined }
 }
 
 const BUSY_EVERY_MS = 1_000
@@ -226,21 +226,24 @@ export class IncidentFollower {
     const nowMs = Date.parse(this.#env.isoTime())
     const survivors = live ? followSurvivors(known?.survivors, fence, live, nowMs) : known?.survivors
     const early = earlyVms(fence, [...(known?.early ?? []), ...instances.stopped()])
-    const count = this.#devicesFor(known?.outcomes.filter(isMissing) ?? [])
-    const devices = { count, grewAtMs: known && count > known.devices.count ? nowMs : known?.devices.grewAtMs }
+    const seen = new Set([...(known?.devices.seen ?? []), ...this.#devicesFor(known?.outcomes.filter(isMissing) ?? [])])
+    const devices = { seen, grewAtMs: known && seen.size > known.devices.seen.size ? nowMs : known?.devices.grewAtMs }
     const outcomes = vmOutcomes({ fence, live, before, survivors, early, nowMs, maxProofMs, attachedAtMs: devices.grewAtMs })
     const during = { stalls: stallsDuring(fence, stalls()), actions: actionsDuring(fence, actions()) }
     return { fence, survivors, early, ...during, outcomes, devices, isObserved: (live ?? before) !== undefined }
   }
 
   /** LINSTOR attaches a volume to a node without a replica by creating a device there, which that node then reports. */
-  #devicesFor(vms: FenceOutcomes['outcomes']): number {
+  #devicesFor(vms: FenceOutcomes['outcomes']): readonly string[] {
     const { instances, reported } = this.#sources
     const inventory = instances.inventory()
     const claims = vms.flatMap((vm) => inventory?.instances.get(fullName(vm))?.claims.map((claim) => `${vm.namespace}/${claim}`) ?? [])
     const resources = claims.flatMap((claim) => inventory?.resources.get(claim) ?? [])
-    const reports = resources.length === 0 ? [] : (this.#env.state().durable.membership?.members ?? []).map(({ node }) => reported?.(node))
-    return reports.flatMap((entries) => resources.filter((resource) => entriesFor(entries, resource).length > 0)).length
+    const members = resources.length === 0 ? [] : (this.#env.state().durable.membership?.members ?? [])
+    return members.flatMap(({ node }) => {
+      const entries = reported?.(node)
+      return resources.flatMap((resource) => (entriesFor(entries, resource).length > 0 ? [`${node} ${resource}`] : []))
+    })
   }
 
   #judge(): void {

@@ -28,7 +28,7 @@ export class VmWatch {
   #watch: Subscription<VirtualMachineInstanceView> | undefined
   /** As the watch has them, but with the times of the changes that this agent saw. */
   readonly #instances = new Map<string, VirtualMachineInstanceView>()
-  #resources: ReadonlyMap<string, string> = new Map()
+  #handles: Pick<VmInventory, 'resources' | 'drbdResources'> = { resources: new Map(), drbdResources: new Set() }
   #stopped: EarlyVm[] = []
   #version = 0
   #isVolumeMissing = false
@@ -67,7 +67,7 @@ export class VmWatch {
   /** Undefined until the first list. */
   inventory(): VmInventory | undefined {
     return this.#watch?.isFresh() === true
-      ? { instances: this.#instances, resources: this.#resources, isOutdated: this.#env.cluster.vmis.isOutdated }
+      ? { instances: this.#instances, ...this.#handles, isOutdated: this.#env.cluster.vmis.isOutdated }
       : undefined
   }
 
@@ -103,14 +103,15 @@ export class VmWatch {
   }
 
   #lacksVolume({ namespace, phase, claims }: VirtualMachineInstanceView): boolean {
-    return phase === 'Running' && claims.some((claim) => !this.#resources.has(`${namespace}/${claim}`))
+    return phase === 'Running' && claims.some((claim) => !this.#handles.resources.has(`${namespace}/${claim}`))
   }
 
   async #readVolumes(): Promise<void> {
-    const { cluster, signal } = this.#env
+    const { cluster, configuration, signal } = this.#env
     const version = this.#version
     const volumes = await cluster.volumes.list({ limit: VOLUMES_PAGE, signal })
-    this.#resources = resourcesByClaim(volumes)
+    const ofDrbd = volumes.filter(({ driver }) => configuration.failover.drbdDrivers.includes(driver))
+    this.#handles = { resources: resourcesByClaim(volumes), drbdResources: new Set(resourcesByClaim(ofDrbd).values()) }
     // Only an instance that changed during the read can have a volume that another read would find.
     this.#isVolumeMissing = version !== this.#version && [...this.#instances.values()].some((instance) => this.#lacksVolume(instance))
   }

@@ -60,6 +60,11 @@ describe('a VM without a known cause', () => {
     expect([stateAt(144), stateAt(145)]).toEqual(['starting', 'down'])
   })
 
+  test('does not count as starting for ever if its record keeps changing', () => {
+    const stateAt = (seconds: number) => follow([seconds, { fence: lostFence([{ state: 'held', at: at(seconds - 1) }]) }])?.state
+    expect([stateAt(119), stateAt(120)]).toEqual(['starting', 'down'])
+  })
+
   test('is not late while the waves before it make progress', () => {
     const fence = lostFence([
       { state: 'waiting', proof: 'timed' },

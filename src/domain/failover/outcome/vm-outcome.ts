@@ -32,6 +32,8 @@ export interface LiveVms {
 export interface VmInventory extends Pick<LiveVms, 'instances'> {
   /** The DRBD resource, or other volume handle, by `namespace/claim`. */
   readonly resources: ReadonlyMap<string, string>
+  /** Those of a listed DRBD driver. */
+  readonly drbdResources: ReadonlySet<string>
   /** Changes may have been missed. */
   readonly isOutdated?: boolean
 }
@@ -162,8 +164,9 @@ function judge(record: VmRecord, { fence, live }: OutcomeInput, ages: { readonly
   const fencedNodes = vmi?.uid === record.uid ? fence.spec.nodes : []
   const fate = live ? judgeVm(record, { vm: live.vms.get(fullName(record)), vmi, fencedNodes }) : recordedFate(record)
   const { state, reason } = judgementOf(fate)
-  if (TRANSIENT.includes(fate.code) && ages.stateMs < LASTING_MS && record.state !== 'failed') return { state: 'starting', reason }
-  return { state: state === 'starting' && ages.lateMs >= OVERDUE_MS ? 'down' : state, reason }
+  const isTransient = TRANSIENT.includes(fate.code) && ages.stateMs < LASTING_MS && record.state !== 'failed'
+  if (state !== 'starting' && !isTransient) return { state, reason }
+  return { state: ages.lateMs >= OVERDUE_MS ? 'down' : 'starting', reason }
 }
 
 /** @param before the previous result for this fence. Without one, the VMs that run now are taken. */
