@@ -1,6 +1,7 @@
 /** The step of docs/install.md that comes next, for the last lines of `roomfence check`. Pure. */
 import { areSatellitesPrepared } from '../../domain/piraeus/plan.ts'
 import { classesSpanningRooms } from '../../domain/piraeus/storage-classes.ts'
+import { hasSilentNode } from '../../report/conditions/site.ts'
 import type { Cluster, Pod } from '../../report/preflight/cluster.ts'
 import { satellitesInPodNetwork } from '../../report/preflight/linstor.ts'
 import type { AgentStatus } from '../agent/queries/status.ts'
@@ -42,9 +43,10 @@ export function stepBeforeAgents(cluster: Storage): InstallStep {
   return { heading, action: 'roomfence is installed, so ask an agent: kubectl roomfence check' }
 }
 
-/** Undefined when the installation is complete, and during a fence, when an operator has other things to do. */
+/** Undefined when the installation is complete, and during a fence or a loss in dry run, when an operator has other things to do. */
 export function stepWithAgents({ node, room, isDryRun, members, overview, storage }: AgentStatus): InstallStep | undefined {
   if (members.some(({ standing, isInMaintenance }) => standing === 'fenced' && !isInMaintenance)) return undefined
+  if (isDryRun && hasSilentNode(overview.site)) return undefined
   if (isDryRun && storage.network === 'pod') return { heading: '3. Prepare Piraeus', action: RUN_PIRAEUS }
   if (overview.site.witness === 'none')
     return { heading: '5. Set up the witness', action: 'set up a witness, and then add its address in witness.url.' }

@@ -88,7 +88,8 @@ test('a lost room gives an incident at once, and nothing advises to wait or to a
   expect(text).toContain(
     '1 VM will not restart. If armed, roomfence would have fenced it after about 7 s, and ordered the restart of 1 VM within 49 s.',
   )
-  expect(text).toContain('as you would without roomfence')
+  expect(text).toMatch(/^NOW: b has been silent[^]*as you would without roomfence/)
+  expect(checkedText({ results: checkAll(known), step: stepWithAgents(status) })).not.toMatch(/Next step|isDryRun|finish the installation:/)
   expect(text).not.toMatch(/Nothing to do|confirm-dead|before arming|installation/)
   const request = { kind: 'confirm-dead', rooms: ['b'], nodes: [], by: 'ada' }
   expect(replyTo(known.state, request, known.nowMs, () => undefined)).toMatchObject({

@@ -3,6 +3,7 @@ import { stringify } from 'yaml'
 import { firstNames } from '../../consensus/protocol/reasons.ts'
 import { adviceLines, inColumns } from '../../report/conditions/columns.ts'
 import { otherConditions, overviewLines } from '../../report/conditions/overview-text.ts'
+import { hasSilentNode } from '../../report/conditions/site.ts'
 import { durationText } from '../../report/conditions/vm-lines.ts'
 import type { AgentStatus } from '../agent/queries/status.ts'
 
@@ -37,7 +38,7 @@ export function statusText(status: AgentStatus, isWide: boolean): string {
 
 /** Nothing suggests arming during an outage. */
 function armingLines({ isDryRun, epoch, conditions, overview }: AgentStatus): readonly string[] {
-  if (!isDryRun || epoch === null || overview.site.rooms.some(({ nodes }) => nodes.some(({ state }) => state === 'silent'))) return []
+  if (!isDryRun || epoch === null || hasSilentNode(overview.site)) return []
   const decisions = conditions.filter(({ id }) => id === 'DecideBeforeArming')
   return [
     '',

@@ -89,6 +89,8 @@ function siteNode({ state, nowMs }: SiteFacts, { node, room, standing, isInMaint
 export const siteNodes = (facts: SiteFacts): readonly SiteNode[] =>
   (facts.state.durable.membership?.members ?? []).map((member) => siteNode(facts, member))
 
+export const hasSilentNode = ({ rooms }: Site): boolean => rooms.some(({ nodes }) => nodes.some(({ state }) => state === 'silent'))
+
 /** A returning node has no permit at first, which is no fault. Its VMs are still judged by its permit. */
 function withReturn({ state, nowMs }: SiteFacts, one: SiteNode): SiteNode {
   const member = state.durable.membership && memberOf(state.durable.membership, one.node as NodeId)

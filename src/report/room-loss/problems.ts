@@ -28,7 +28,7 @@ const checkEach = ([first = '']: Names, resource: string): string =>
 
 export const DRY_RUN = say(
   'roomfence is in dry run, and fences nothing',
-  'finish the installation: the last lines of roomfence check name the next step',
+  'finish the installation, but never during an outage: the last lines of roomfence check name the next step',
 )
 
 export const WITHOUT_ROOMFENCE =
