@@ -70,6 +70,16 @@ test('a site that encrypts gets an encrypted class, also beside an unencrypted o
   expect(planFor([plain, classOf('records', LUKS, DEFAULT), ...added]).added).toEqual([])
 })
 
+test('of two defaults the newer counts, also with the old annotation, so its encryption is kept', () => {
+  const createdIn = (year: number, one: ApiObject) => ({
+    ...one,
+    metadata: { ...one.metadata, creationTimestamp: `${year}-01-01T00:00:00Z` },
+  })
+  const records = classOf('records', LUKS, { 'storageclass.beta.kubernetes.io/is-default-class': 'true' })
+  const { added } = planFor([createdIn(2024, classOf('plain', { placementCount: '2' }, DEFAULT)), createdIn(2025, records)])
+  expect(added).toMatchObject([{ metadata: { annotations: FOR_VMS }, parameters: { encryption: 'true' } }])
+})
+
 test('an encrypted default of another driver is not replaced by an unencrypted class', () => {
   const { added, notes } = planFor([classOf('ceph', { encrypted: 'true' }, DEFAULT, { provisioner: 'rbd.csi.ceph.com' })])
   expect(added.map(({ metadata }) => metadata)).toEqual([{ name: 'two-rooms' }])
@@ -80,6 +90,8 @@ test.each([
   [{ placementCount: '3', xReplicasOnDifferent: `${ZONE}: 2` }, true],
   [{ [`${DRIVER}/PlacementCount`]: '4', [`${DRIVER}/xReplicasOnDifferent`]: `{"Aux/topology/${ZONE}": 2}` }, true],
   [{ nodeList: 'a1 b2' }, true],
+  [{ placementCount: '2', replicasOnDifferent: ZONE, placementPolicy: 'AutoPlaceTopology' }, true],
+  [{ placementCount: '2', replicasOnDifferent: ZONE, placementPolicy: 'FollowTopology' }, false],
   [{ placementCount: '3' }, false],
   [{ placementCount: '2', xReplicasOnDifferent: `${ZONE}: 2` }, false],
   [{ placementCount: '2', xReplicasOnDifferent: '{' }, false],

@@ -21,7 +21,7 @@ export interface ClassPlan {
 const CLASS_NAME = 'two-rooms'
 const ENCRYPTED_CLASS_NAME = 'two-rooms-encrypted'
 const DEFAULT_FOR_VMS = 'storageclass.kubevirt.io/is-default-virt-class'
-const DEFAULT = 'storageclass.kubernetes.io/is-default-class'
+const DEFAULT = ['storageclass.kubernetes.io/is-default-class', 'storageclass.beta.kubernetes.io/is-default-class']
 
 // Reading a class.
 
@@ -62,6 +62,8 @@ function isSpanning(storageClass: ApiObject, { roomLabel, rooms = new Map() }: C
   const nodes = wordsOf(storageClass, 'nodelist')
   // A list of nodes replaces all other rules.
   if (nodes.length > 0) return new Set(nodes.flatMap((node) => rooms.get(node) ?? [])).size > 1
+  // The other policies choose nodes by themselves, without the rules below.
+  if (!/^(?:AutoPlace(?:Topology)?)?$/i.test(parameterOf(storageClass, 'placementpolicy'))) return false
   const limits = [...wordsOf(storageClass, 'replicasondifferent').map((label) => [label, 1] as const), ...limitsOf(storageClass)]
   const maxInRoom = Math.min(...limits.flatMap(([label, max]) => (isLabel(label, roomLabel) ? [max] : [])))
   return spansRooms({ count: replicaCount(storageClass), maxInRoom })
@@ -70,11 +72,16 @@ function isSpanning(storageClass: ApiObject, { roomLabel, rooms = new Map() }: C
 export const classesSpanningRooms = ({ storageClasses }: Piraeus, options: ClassOptions): readonly ApiObject[] =>
   storageClasses.filter((storageClass) => isSpanning(storageClass, options))
 
-const markedAs = ({ storageClasses }: Piraeus, annotation: string): ApiObject | undefined =>
-  storageClasses.find((storageClass) => textAt(storageClass, 'metadata', 'annotations', annotation) === 'true')
+const createdMs = (storageClass: ApiObject): number => Date.parse(textAt(storageClass, 'metadata', 'creationTimestamp')) || 0
+
+/** Of several defaults, Kubernetes takes the newest. */
+const markedAs = ({ storageClasses }: Piraeus, ...annotations: readonly string[]): ApiObject | undefined =>
+  storageClasses
+    .filter((storageClass) => annotations.some((key) => textAt(storageClass, 'metadata', 'annotations', key) === 'true'))
+    .sort((a, b) => createdMs(b) - createdMs(a))[0]
 
 /** The class of VM disks that name none, and of persistent TPM and EFI state. */
-const defaultOf = (piraeus: Piraeus): ApiObject | undefined => markedAs(piraeus, DEFAULT_FOR_VMS) ?? markedAs(piraeus, DEFAULT)
+const defaultOf = (piraeus: Piraeus): ApiObject | undefined => markedAs(piraeus, DEFAULT_FOR_VMS) ?? markedAs(piraeus, ...DEFAULT)
 
 // Planning a new class.
 
