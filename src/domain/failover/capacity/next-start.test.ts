@@ -67,6 +67,14 @@ describe('what a launcher has beyond its spec', () => {
     expect(await stateOf([...nodesOf({ b: { labels: { [key]: 'true' } } }), ...vm])).toBe(state)
   })
 
+  test('the selector for dedicated CPUs goes when the template gives them up', async () => {
+    const dedicated = { domain: { cpu: { dedicatedCpuPlacement: true } } }
+    const labels = { cpumanager: 'true' }
+    const stateWith = async (template: object) =>
+      stateOf([...nodesOf({ b: { labels } }), ...vmOf('db', { template, instance: dedicated, launcher: { nodeSelector: labels } })])
+    expect([await stateWith(dedicated), await stateWith({})]).toEqual(['unprotected', 'protected'])
+  })
+
   test('a selector stays if only older launchers lack it', async () => {
     const vm = vmOf('db', { launcher: { nodeSelector: { virt: 'true' } }, launcherMetadata: { creationTimestamp: '2026-02-01T00:00:00Z' } })
     expect(await stateOf([...neighbour, ...vm])).toBe('unprotected')

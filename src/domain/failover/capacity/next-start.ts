@@ -32,6 +32,7 @@ const FEATURE_PREFIX = 'cpu-feature.node.kubevirt.io/'
 /** KubeVirt pins the target of a migration to the CPU of its source with selectors that begin with these. */
 const MIGRATION_SELECTORS = /^(?:cpu-model-migration|cpu-feature|cpu-vendor|host-model-cpu)\.node\.kubevirt\.io\//
 const KUBEVIRT_SELECTORS = /kubevirt\.io\/|^cpumanager$|^kubernetes\.io\/arch$/
+const DEDICATED_CPUS = 'domain.cpu.dedicatedCpuPlacement'
 const SECRET_FIELDS = [
   ['secret', 'secretName'],
   ['sysprep', 'secret', 'name'],
@@ -157,8 +158,10 @@ export function additionsOf(launchers: readonly Launcher[], roomLabel: string): 
 
 function nextSelector(launcher: Launcher, next: GuestSpec, additions: Additions): Labels {
   const own = launcher.running.rules.nodeSelector
+  const dropsDedicatedCpus = DEDICATED_CPUS in launcher.running.demands && !(DEDICATED_CPUS in next.demands) && next.isPartial !== true
+  const isOver = (key: string): boolean => key in own || MIGRATION_SELECTORS.test(key) || (dropsDedicatedCpus && key.endsWith('cpumanager'))
   const added = Object.entries(launcher.constraints.nodeSelector).filter(
-    ([key]) => !(key in own) && !MIGRATION_SELECTORS.test(key) && (KUBEVIRT_SELECTORS.test(key) || additions.hasSelector(key, launcher)),
+    ([key]) => !isOver(key) && (KUBEVIRT_SELECTORS.test(key) || additions.hasSelector(key, launcher)),
   )
   return { ...Object.fromEntries(added), ...(next.isPartial === true && own), ...next.rules.nodeSelector }
 }
