@@ -5,6 +5,8 @@ import { committedFiles, textOf } from './files.ts'
 
 /** The plugin runs these itself. */
 const OF_PLUGIN = new Set(['drbdadm', 'drbdsetup', 'help'])
+/** A title, and no command. */
+const DASHBOARD = 'agents'
 const OF_KUBECTL = ['-n', '--namespace', '--context', '--kubeconfig', '-h', '--help']
 
 /** A command ends at punctuation, or at a word that is neither an option nor the value of one. */
@@ -18,18 +20,24 @@ function mistakesIn(text: string): readonly string[] {
     if (OF_PLUGIN.has(name) || /(?:-n|--namespace|install|upgrade|template|daemonset) $/.test(before)) return []
     const command = program.commands.find((one) => [one.name(), ...one.aliases()].includes(name))
     const options = rest.split(' ').filter((word) => word.startsWith('-'))
-    if (!command) return INTRODUCTION.test(before) || options.length > 0 ? [`roomfence ${name}`] : []
+    const isWholeText = before.endsWith("'") && text.startsWith(`roomfence ${name}'`, index) && name !== DASHBOARD
+    if (!command) return INTRODUCTION.test(before) || isWholeText || options.length > 0 ? [`roomfence ${name}`] : []
     const known = new Set([...command.options.flatMap(({ short, long }) => [short, long]), ...OF_KUBECTL])
     return options.filter((option) => !known.has(option)).map((option) => `roomfence ${name} ${option}`)
   })
 }
 
-/** In a module, a backtick begins any text. */
-const printedIn = (file: string): string => (file.endsWith('.ts') ? textOf(file).replaceAll('`', "'") : textOf(file))
+/** In a module, a backtick begins any text, and a placeholder is one word. In a page, a command may continue on the next line. */
+const asPrinted = (file: string, text: string): string =>
+  file.endsWith('.ts')
+    ? text.replaceAll(/\$\{(?:(?!roomfence )[^{}])*\}/g, 'X').replaceAll('`', "'")
+    : text.replaceAll(/ \\\n +|(?<=\S)\n {0,2}(?=--|[a-z])/g, ' ')
 
 test('messages, alerts and pages print only commands that parse', () => {
-  const files = committedFiles().filter((file) => /^(?:src|docs|deploy|README)/.test(file) && !/\.test\.ts$|\.png$|\.jsonl?$/.test(file))
-  expect(files.flatMap((file) => mistakesIn(printedIn(file)).map((mistake) => `${file}: ${mistake}`))).toEqual([])
+  const files = committedFiles().filter(
+    (file) => /^(?:src|docs|deploy|README|SECURITY)/.test(file) && !/\.test\.ts$|\.png$|\.jsonl$/.test(file),
+  )
+  expect(files.flatMap((file) => mistakesIn(asPrinted(file, textOf(file))).map((mistake) => `${file}: ${mistake}`))).toEqual([])
 })
 
 test.each([
@@ -39,6 +47,15 @@ test.each([
   ['run roomfence unfense', ['roomfence unfense']],
   ['`roomfence use-replica --volume pvc-1 --by NAME`', ['roomfence use-replica --volume']],
   ['roomfence drill b --really', ['roomfence drill --really']],
+  ["warn(reason, 'roomfence volume')", ['roomfence volume']],
 ])('in %j the check finds %j', (text, mistakes) => {
   expect(mistakesIn(text)).toEqual(mistakes)
+})
+
+test.each([
+  ['a.ts', "`roomfence unfence --node \u0024{nodes.join(', ')} --name NAME`"],
+  ['a.md', 'Run `roomfence\n  unfence --node b1\n  --name NAME`.'],
+  ['a.md', '\n    roomfence unfence --node b1 \\\n      --name NAME'],
+])('in %s it sees the end of %j', (file, text) => {
+  expect(mistakesIn(asPrinted(file, text))).toEqual(['roomfence unfence --name'])
 })

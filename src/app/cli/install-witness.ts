@@ -218,6 +218,6 @@ On your workstation, give the cluster its certificate and token:
 
   ssh ${host} sudo cat ${directory}/${SECRET} | kubectl -n roomfence create -f -
 
-Then add this to helm upgrade: --set witness.url=${url}
+Then add this to helm upgrade --reuse-values: --set witness.url=${url}
 `
 }

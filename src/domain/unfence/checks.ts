@@ -94,7 +94,7 @@ function failedChecks(facts: UnfenceFacts): readonly FailedCheck[] {
     fail(
       'storage',
       `DRBD ${firstNames(apart.map(({ name }) => name))} not connected to the survivors, so its replicas may be stale`,
-      'if roomfence volumes does not list them for the node, wait for its LINSTOR satellite or read its log; otherwise repair the storage network, or see docs/integrations/linstor.md, "Fenced and returning nodes". If LINSTOR has evicted the node: linstor node restore NODE',
+      'if roomfence volumes does not list them for the node, wait for its LINSTOR satellite or read its log; otherwise repair the storage network, or see docs/integrations/linstor.md, "Fenced and returning nodes". If LINSTOR has evicted the node, roomfence check --pre prints the command that restores it',
     )
   const storage = storageProblem(report)
   if (storage !== undefined) fail('storage', storage, 'see roomfence volumes')

@@ -235,7 +235,7 @@ export function approve(
   const bad = resource.volumes.find(({ diskState }) => diskState !== 'UpToDate' && diskState !== 'Consistent')
   if (bad !== undefined)
     return refuse(
-      `volume ${bad.volume} is ${bad.diskState} here, so DRBD cannot open it: bring the lost room back, or accept the loss of the missing data with drbdsetup primary --force ${resource.name}`,
+      `volume ${bad.volume} is ${bad.diskState} here, so DRBD cannot open it: bring the lost room back, or accept the loss of the missing data: docs/drbd-repairs.md, "No current replica is left"`,
     )
   return { isApproved: true, approval: { by, fences } }
 }
