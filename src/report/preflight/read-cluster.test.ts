@@ -41,6 +41,19 @@ test.each([
   expect((await found()).filter((reason) => reason.includes('find no node'))).toHaveLength(lacking)
 })
 
+test('a finished pod is not read, so the source of a migration counts as no VM', async () => {
+  const { store, client } = await site()
+  const pod = store.create('pods', {
+    metadata: { name: 'source', namespace: 'default' },
+    spec: { containers: [{ name: 'c', image: 'x' }] },
+  })
+  const isRead = async () =>
+    (await readForPreflight(client, { roomLabel: ROOM, stated: {}, hasTakeover: false })).pods.some(({ name }) => name === 'source')
+  expect(await isRead()).toBe(true)
+  store.update('pods', { ...pod, metadata: { ...pod.metadata, resourceVersion: '' }, status: { phase: 'Succeeded' } }, 'status')
+  expect(await isRead()).toBe(false)
+})
+
 test('lists the objects of other products only if their API group exists', async () => {
   const listedWith = async (...groups: readonly string[]) => {
     const client = { get: async () => ({ groups: groups.map((name) => ({ name })) }), list: async (path: string) => ({ items: [path] }) }

@@ -4,12 +4,16 @@ import { counted } from '../../../test/support/known.ts'
 import { at, lostFence } from '../../../test/support/lost-vms.ts'
 import { storageEntry } from '../../../test/support/storage-entry.ts'
 import { agentOf, drillOf, type Manifest, type SiteOptions, type VmOptions, vmOf, ZONE } from '../../../test/support/vm-site.ts'
+import { watched } from '../../../test/support/watched.ts'
 import { forecastRoom, surveyOf } from '../../app/agent/queries/drill.ts'
+import { showOverview, showProtection } from '../../app/agent/report/loss-gauges.ts'
 import { drillExitCode } from '../../app/cli/drill.ts'
 import { lossesOf } from '../../domain/failover/outcome/losses.ts'
 import { protectionOf } from '../../domain/failover/outcome/protection.ts'
 import { vmOutcomes } from '../../domain/failover/outcome/vm-outcome.ts'
+import { createMetrics } from '../../lib/observe/metrics.ts'
 import { type AgentFacts, roomLosses, vmProtection } from '../conditions/agent-facts.ts'
+import { problem } from './problems.ts'
 import { clusterProblems } from './survey.ts'
 
 /** What `status` says of room b and of its VMs, and the exit code of `drill`. */
@@ -49,6 +53,17 @@ test('what another scheduler leaves open is unknown, unless the site says that i
   expect(await answers(site)).toEqual({ room: 'unknown', vms: { db: 'unknown' }, exitCode: 0 })
   const failover = { compatibleSchedulers: ['linstor-scheduler'] }
   expect(await answers(site, { failover })).toEqual({ room: 'yes', vms: { db: 'protected' }, exitCode: 0 })
+})
+
+test('a room or a VM that is only unknown has no series for an alert', async () => {
+  const metrics = createMetrics()
+  const unknown = { namespace: 'vms', name: 'db', node: 'b1', state: 'unknown' } as const
+  const protection = protectionOf(new Map([['b', [unknown]]]), '')
+  const count = counted({ problems: { b: [problem('VmsUnknown', ['vms/db'], 1, 'it uses another scheduler', 'b')] }, protection })
+  showOverview(metrics, watched({ shell: { count } }).overview, undefined)
+  showProtection(metrics, protection)
+  const series = (await metrics.registry.metrics()).match(/^roomfence_(?:room_survivable|vm_unprotected)\{.*/gm)
+  expect(series).toEqual([expect.stringMatching(/room="a".* 1$/)])
 })
 
 test('a VM that stays off spoils nothing, even without a replica or a node', async () => {

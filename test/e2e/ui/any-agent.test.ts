@@ -91,6 +91,8 @@ test('the page keeps answering, says that it has moved, and links the report', a
 
   await page.navigate((await page.evaluate(`document.querySelector('#history a').href`)) as string)
   await shows('answer', /Incident report[^]*room-b was lost/)
+  const isClipped = `[...document.querySelectorAll('.word, h1')].some((one) => one.scrollWidth > one.clientWidth)`
+  expect(await page.evaluate(isClipped), 'the heading is clipped').toBe(false)
 })
 
 test('the page follows a slow resync', async () => {

@@ -44,4 +44,6 @@ test('a real drill in which a VM finds no node ends with FAILED, and the room re
   expect([exitCode, lines.at(-1)], text).toEqual([1, `FAILED: not running: ${DEMO_NAMESPACE}/${name}`])
   expect(text).toMatch(new RegExp(`^${DEMO_NAMESPACE}/${name} +DOWN`, 'm'))
   await untilReturned(controls, nodesIn(controls, B))
+  const report = await runCommand(demo, 'a2', ['explain', '--html'])
+  expect(report.lines.join()).toMatch(/<h1>FAILED<.*a drill by ada.*not running: /)
 })

@@ -1,9 +1,11 @@
 import { expect, test } from 'vitest'
+import { counted } from '../../../../test/support/known.ts'
 import { at, inventoryOf, lostFence } from '../../../../test/support/lost-vms.ts'
 import { fencing, first } from '../../../../test/support/protocol-states.ts'
 import { watched } from '../../../../test/support/watched.ts'
 import { lossesOf } from '../../../domain/failover/outcome/losses.ts'
 import { vmOutcomes } from '../../../domain/failover/outcome/vm-outcome.ts'
+import { problem } from '../../../report/room-loss/problems.ts'
 import { documentOf } from './document.ts'
 import { partsOf, reportParts } from './parts.ts'
 import { publishedSource } from './sources.ts'
@@ -114,6 +116,10 @@ test('the banner is green only while either room could be lost', () => {
   expect(partsOf(watched().overview, '').answer).toMatch(/answer good.*<h1>Yes</)
   const suspended = watched({ membership: { ...first, fencingPausedBy: 'ada' } }).overview
   expect(partsOf(suspended, '').answer).toMatch(/answer warn.*<h1>Running, but not protected<.*suspended by ada/)
+  const count = counted({ problems: { b: [problem('NoOtherReplica', ['db'])] } })
+  expect(partsOf(watched({ shell: { count } }).overview, '').answer).toMatch(/answer warn.*not protected<.*room b may not be lost now/)
+  const conditions = [{ id: 'MustStayOff', severity: 'warn', reason: 'b1 must stay off', next: '' }]
+  expect(partsOf(watched({ shell: { conditions } }).overview, '').answer).toMatch(/answer warn.*not protected<.*b1 must stay off/)
 })
 
 test('the picture shows a VM that has no node', () => {
