@@ -1,7 +1,7 @@
 /** Builds the input of the DRBD planners from the protocol state, the peers' reports and the agent's memory. Pure. */
 import { hasConsented } from '../../../consensus/protocol/consent.ts'
 import type { NodeId } from '../../../consensus/protocol/ids.ts'
-import { fencedNodes, type Member, memberOf, type Membership } from '../../../consensus/protocol/membership.ts'
+import { fencedNodes, type Member, memberOf, type Membership, memoize } from '../../../consensus/protocol/membership.ts'
 import { nodeProof } from '../../../consensus/protocol/proof.ts'
 import { isKilling } from '../../../consensus/protocol/running.ts'
 import type { State } from '../../../consensus/protocol/state.ts'
@@ -71,12 +71,19 @@ export interface PlanFacts {
 
 const NOBODY: ReadonlySet<string> = new Set()
 
+/** Most sets of a view are empty, and a takeover builds thousands of views. */
+const setOf = (nodes: readonly string[]): ReadonlySet<string> => (nodes.length === 0 ? NOBODY : new Set(nodes))
+
+const namesOf = memoize((membership: Membership) => {
+  const members = membership.members.map(({ node }) => node)
+  const fenced = setOf(fencedNodes(membership))
+  return { members: setOf(members), fenced, unfenced: members.filter((node) => !fenced.has(node)) }
+})
+
 export function connectionView(facts: PlanFacts, membership: Membership, resource: Resource): ConnectionView {
   const { state, saved } = facts
   const { name } = resource
-  const fenced = new Set<string>(fencedNodes(membership))
-  const members = membership.members.map(({ node }) => node)
-  const unfenced = members.filter((node) => !fenced.has(node))
+  const { members, fenced, unfenced } = namesOf(membership)
   const isFenced = fenced.has(state.self.node)
   const { level, isVerified } = state.process.containment
   const killed = membership.members.filter((member) => hasKilled(facts, member)).map(({ node }) => node)
@@ -89,11 +96,11 @@ export function connectionView(facts: PlanFacts, membership: Membership, resourc
   return {
     resource,
     standing: isFenced ? (level === 'kill' && isVerified ? 'killed' : 'fenced') : 'unfenced',
-    members: new Set(members),
+    members,
     fenced,
-    rejoining: new Set(killed.filter(mayRejoin)),
+    rejoining: setOf(killed.filter(mayRejoin)),
     confirmedSecondary: new Set([...demoted, ...unfenced]),
-    unreadable: new Set(unfenced.filter(isUnreadable)),
+    unreadable: setOf(unfenced.filter(isUnreadable)),
     held: holdOf(facts, membership, resource),
     touched,
     returning: returningPeers(facts, membership, resource),
@@ -267,7 +274,7 @@ function returningPeers(facts: PlanFacts, membership: Membership, resource: Reso
   const isFrozenClient = role === 'Primary' && isDiskless(resource) && suspended.fencing
   const isNeeded = (peer: string): boolean =>
     isFrozenClient && isVoter(peer) && isAway(resource, peer) && mayBeRead(facts, membership, resource, peer as NodeId)
-  return new Set(closed.filter((peer) => wasLeft(peer) || isNeeded(peer) || isBack(peer) || (isBack(state.self.node) && isVoter(peer))))
+  return setOf(closed.filter((peer) => wasLeft(peer) || isNeeded(peer) || isBack(peer) || (isBack(state.self.node) && isVoter(peer))))
 }
 
 /**
@@ -291,16 +298,20 @@ function verdictView(facts: PlanFacts, membership: Membership, resource: Resourc
   const memory = afterRecovery(membership, saved.memory ?? new Map())
   const reportOf = (peer: string) => reportOn(facts, membership, name, peer)
   const detached = detachedPeers({ resource, membership, reportOf })
+  const { members, fenced } = namesOf(membership)
+  const { settled, covered, dependent } = basesOf(saved.verdict, membership, state.self.node)
   return {
     resource,
     memory,
     isSuspect: saved.suspicion !== undefined,
     detached,
     hasCurrentSource: detached.size > 0 && currentSources({ resource, memory, membership, reportOf }).length > 0,
-    members: new Set<string>(membership.members.map(({ node }) => node)),
-    fenced: new Set<string>(fencedNodes(membership)),
+    members,
+    fenced,
     approvedBy: approvedBy(saved.approval, membership),
-    ...basesOf(saved.verdict, membership, state.self.node),
+    settled,
+    covered,
+    dependent,
     statedFreezeMode: statedPeers(saved, membership),
     unlocked: saved.unlocked,
     lastAcks: lastAcks(facts.acked, state, membership),
@@ -340,9 +351,7 @@ export function survivorView(facts: PlanFacts, membership: Membership, resource:
     shown,
     statedFreezeMode,
     // Expensive, and needed only where freeze mode was not stated.
-    provedStopped: new Set<string>(
-      fencedNodes(membership).filter((node) => !statedFreezeMode.has(node) && nodeProof(state, node, nowMs).isProved),
-    ),
+    provedStopped: setOf(fencedNodes(membership).filter((node) => !statedFreezeMode.has(node) && nodeProof(state, node, nowMs).isProved)),
     hasFailed: facts.hasFailed,
     leaving: leavingNodes(state, nowMs),
     formerQuorum: saved.formerQuorum,

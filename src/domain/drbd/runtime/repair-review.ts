@@ -21,7 +21,7 @@ export type RepairFacts = Pick<AccusationReading, 'self' | 'reportOf' | 'isFence
 
 export function reviewRepair(volume: UpVolume, volumes: Volumes, facts: RepairFacts): void {
   const { resource, previous, lastWriting, saved } = volume
-  const { self, reportOf, nowMs } = facts
+  const { self, reportOf, isFenced, isTakenOver, nowMs } = facts
   // An operator may choose this replica before its agent hears of an accusation. The choice stands, so the other replicas need a full copy.
   const isOverruled = (peer: string): boolean => facts.isApprovedOver(peer) && accusationIn(endTo(reportOf(peer), self)) !== undefined
   const overruled = resource.connections.map(({ peer }) => peer).filter(isOverruled)
@@ -34,7 +34,11 @@ export function reviewRepair(volume: UpVolume, volumes: Volumes, facts: RepairFa
     true,
   )
   const reading = {
-    ...facts,
+    self,
+    reportOf,
+    isFenced,
+    isTakenOver,
+    nowMs,
     resource,
     previous,
     isSuspect: saved.suspicion !== undefined,

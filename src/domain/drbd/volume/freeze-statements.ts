@@ -81,11 +81,11 @@ function isOfLastConnection(
 
 /** The peers whose statement for this resource counts for their last fence. */
 export function statedPeers({ stated }: SavedVolume, membership: Membership): ReadonlySet<string> {
-  return new Set(
-    [...stated].flatMap(([peer, epoch]) =>
-      memberOf(membership, peer as NodeId)?.standing === 'fenced' && epoch >= epochBeforeFence(membership, peer as NodeId) ? [peer] : [],
-    ),
-  )
+  const peers = new Set<string>()
+  for (const [peer, epoch] of stated)
+    if (memberOf(membership, peer as NodeId)?.standing === 'fenced' && epoch >= epochBeforeFence(membership, peer as NodeId))
+      peers.add(peer)
+  return peers
 }
 
 /**

@@ -16,7 +16,7 @@
  */
 import { formatOf } from '../../../consensus/protocol/formats.ts'
 import type { NodeId } from '../../../consensus/protocol/ids.ts'
-import { agentlessUntilMs, type LastAck, lastAck } from '../../../consensus/protocol/last-acked.ts'
+import { agentlessUntilMs, lastAck } from '../../../consensus/protocol/last-acked.ts'
 import { fencedNodes, type Membership, memberOf } from '../../../consensus/protocol/membership.ts'
 import type { YesOrNo } from '../../../consensus/protocol/reasons.ts'
 import type { State } from '../../../consensus/protocol/state.ts'
@@ -62,13 +62,13 @@ export function basesOf(
   membership: Membership,
   self: NodeId,
 ): Pick<VerdictView, 'settled' | 'covered' | 'dependent'> {
-  const peersWith = (holds: (basis: Basis, peer: string) => boolean): ReadonlySet<string> =>
-    new Set([...(saved?.bases ?? [])].flatMap(([peer, basis]) => (holds(basis, peer) ? [peer] : [])))
-  return {
-    settled: peersWith((_, peer) => isSettled(saved, membership, peer)),
-    covered: peersWith(() => isStillCurrent(saved, membership, self)),
-    dependent: peersWith((basis) => basis !== 'connected'),
+  const bases = { settled: new Set<string>(), covered: new Set<string>(), dependent: new Set<string>() }
+  for (const [peer, basis] of saved?.bases ?? []) {
+    if (isSettled(saved, membership, peer)) bases.settled.add(peer)
+    if (isStillCurrent(saved, membership, self)) bases.covered.add(peer)
+    if (basis !== 'connected') bases.dependent.add(peer)
   }
+  return bases
 }
 
 export interface VerdictEvent {
@@ -191,15 +191,17 @@ export function afterAcks(acked: KeptReplicas['acked'], state: State): KeptRepli
 }
 
 /** Prefers the recorded time, because a voter that restarts can give only a later bound. */
-export function lastAcks(acked: KeptReplicas['acked'], state: State, membership: Membership): ReadonlyMap<string, LastAck> {
-  return new Map(
-    fencedNodes(membership).flatMap((node): readonly (readonly [string, LastAck])[] => {
+export function lastAcks(acked: KeptReplicas['acked'], state: State, membership: Membership): VerdictView['lastAcks'] {
+  return {
+    get: (peer) => {
+      const node = fencedNodes(membership).find((one) => one === peer)
+      if (node === undefined) return undefined
       const kept = acked.get(node)
       const isKept = kept !== undefined && kept.fence === presentFence(membership, node)
       const ack = isKept ? { atMs: kept.atMs, isWhole: true } : lastAck(state, node)
-      return ack === undefined ? [] : [[node, { ...ack, atMs: Math.max(ack.atMs, agentlessUntilMs(state, membership, node)) }]]
-    }),
-  )
+      return ack && { ...ack, atMs: Math.max(ack.atMs, agentlessUntilMs(state, membership, node)) }
+    },
+  }
 }
 
 /** Who approved the use of the replica. The approval ends with any of the fences for which it was given. */

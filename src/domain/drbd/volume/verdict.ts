@@ -69,7 +69,7 @@ export interface VerdictView {
   /** Peers towards which this agent turned freeze mode off. It restores only these. */
   readonly unlocked: ReadonlySet<string>
   /** An upper bound on each fenced node's last ack, in monotonic ms. `isWhole`: no further answer can lower it. */
-  readonly lastAcks: ReadonlyMap<string, { readonly atMs: number; readonly isWhole: boolean }>
+  readonly lastAcks: Pick<ReadonlyMap<string, { readonly atMs: number; readonly isWhole: boolean }>, 'get'>
   /** When each fenced node's last report arrived, if that showed its replica as Secondary and not UpToDate. */
   readonly reportedBehindAtMs: ReadonlyMap<string, number>
   /** Since when a peer has kept its workloads killed in order to be fenced, or Infinity. */
