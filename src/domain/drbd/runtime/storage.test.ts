@@ -287,9 +287,11 @@ describe('while commands are queued', () => {
     return { ...started, planned, change }
   }
 
-  test('an unchanged volume is planned when its interval has passed', async () => {
-    const { planned } = await startBacklog()
-    expect([planned(), planned()]).toEqual([[], ['r0', 'r1', 'r2']])
+  test('an unchanged volume is planned when its interval has passed, which is five seconds for a finished one', async () => {
+    const { planned, pass } = await startBacklog()
+    expect([planned(), planned()]).toEqual([[], ['r2']])
+    pass(4_200, 100)
+    expect(planned()).toEqual(expect.arrayContaining(['r0', 'r1']))
   })
 
   test('a volume is planned earlier if its state, its options or a peer’s report on it changed', async () => {
