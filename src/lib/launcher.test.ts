@@ -4,7 +4,7 @@ import { closeSync, existsSync, mkdtempSync, openSync, readFileSync, rmSync } fr
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { Launcher, type LaunchLimits } from './launcher.ts'
+import { Launcher, type LaunchLimits, textOf } from './launcher.ts'
 
 const LIMITS = { timeoutMs: 30_000, outputLimitBytes: 1_000_000 }
 let launcher: Launcher
@@ -19,7 +19,10 @@ afterEach(() => {
   rmSync(folder, { recursive: true })
 })
 
-const script = (text: string, limits: Partial<LaunchLimits> = {}) => launcher.run('sh', ['-c', text], { ...LIMITS, ...limits })
+async function script(text: string, limits: Partial<LaunchLimits> = {}) {
+  const result = await launcher.run('sh', ['-c', text], { ...LIMITS, ...limits })
+  return { ...result, stdout: textOf(result.stdout) }
+}
 const shellPid = async (): Promise<number> => Number((await script('echo $PPID')).stdout)
 const untilGone = (pid: number) =>
   vi.waitFor(() => expect(!existsSync(`/proc/${pid}`) || readFileSync(`/proc/${pid}/stat`, 'utf8').includes(') Z ')).toBe(true), 30_000)
@@ -27,7 +30,7 @@ const untilGone = (pid: number) =>
 test('passes arguments as text, and returns both streams and the exit code', async () => {
   const words = ["it's", '$(echo no)', 'two\nlines; }', '', 'é*']
   const result = await launcher.run('sh', ['-c', 'printf "%s|" "$@"; printf failed >&2; exit 11', 'sh', ...words], LIMITS)
-  expect(result).toEqual({ exitCode: 11, stdout: `${words.join('|')}|`, stderr: 'failed' })
+  expect({ ...result, stdout: textOf(result.stdout) }).toEqual({ exitCode: 11, stdout: `${words.join('|')}|`, stderr: 'failed' })
   expect((await script('head -c 500000 /dev/zero')).stdout).toHaveLength(500_000)
 })
 
@@ -77,9 +80,9 @@ test('a shell starts nothing once its agent is gone', async () => {
   const agent = spawn(process.execPath, [
     '--input-type=module',
     '--eval',
-    `import { Launcher } from ${JSON.stringify(join(import.meta.dirname, 'launcher.ts'))}
+    `import { Launcher, textOf } from ${JSON.stringify(join(import.meta.dirname, 'launcher.ts'))}
     const [launcher, limits] = [new Launcher(), ${JSON.stringify(LIMITS)}]
-    const pid = Number((await launcher.run('sh', ['-c', 'echo $PPID'], limits)).stdout)
+    const pid = Number(textOf((await launcher.run('sh', ['-c', 'echo $PPID'], limits)).stdout))
     process.kill(pid, 'SIGSTOP')
     void launcher.run('touch', ['${folder}/ran'], limits)
     setTimeout(() => process.stdout.write(String(pid), () => process.kill(process.pid, 'SIGKILL')), 100)`,

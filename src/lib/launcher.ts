@@ -13,6 +13,13 @@ export interface LaunchLimits extends Pick<ProgramLimits, 'timeoutMs' | 'outputL
   readonly onTimeout?: (ended: Promise<void>) => void
 }
 
+/** Output in the pieces in which it arrived. */
+export type Chunks = readonly Buffer[]
+
+export const textOf = (chunks: Chunks): string => Buffer.concat(chunks).toString('utf8')
+
+export type Launched = Omit<ProgramResult, 'stdout'> & { readonly stdout: Chunks }
+
 /** Further shells exit after `IDLE_MS` without work. */
 const MAX_IDLE_SHELLS = 2
 const IDLE_MS = 10_000
@@ -25,7 +32,7 @@ export class Launcher {
   readonly #trim = setTimeout(() => this.#keep(MAX_IDLE_SHELLS), IDLE_MS).unref()
 
   /** Programs start in the order of the calls. @throws ProgramError if the program did not exit by itself. */
-  async run(program: string, parameters: readonly string[], limits: LaunchLimits): Promise<ProgramResult> {
+  async run(program: string, parameters: readonly string[], limits: LaunchLimits): Promise<Launched> {
     // A new shell blocks this process. With one start in each turn of the event loop, heartbeats are sent in between.
     await (this.#turn = this.#turn.then(() => setImmediate()))
     this.#idle = this.#idle.filter(({ isAlive }) => isAlive)
@@ -66,8 +73,14 @@ class Output {
     if (this.#tail.startsWith(token) && this.#tail.length === length) this.status = Number(this.#tail.slice(-3))
   }
 
-  text(): string {
-    return Buffer.concat(this.#chunks).subarray(0, -this.#tail.length).toString('utf8')
+  /** Without the token and the status, which may span several chunks. */
+  written(): Chunks {
+    let left = this.#chunks.reduce((sum, { length }) => sum + length, 0) - this.#tail.length
+    return this.#chunks.map((chunk) => {
+      const part = chunk.subarray(0, left)
+      left -= part.length
+      return part
+    })
   }
 }
 
@@ -96,14 +109,14 @@ class Shell {
       this.#child[stream].on('data', (chunk: Buffer) => (this.#running ? this.#running.onData(stream, chunk) : this.kill()))
   }
 
-  run(program: string, parameters: readonly string[], limits: LaunchLimits): Promise<ProgramResult> {
+  run(program: string, parameters: readonly string[], limits: LaunchLimits): Promise<Launched> {
     const words = [program, ...parameters]
     const failure = (code: ProgramError['code'], text: string): ProgramError => new ProgramError(code, `"${words.join(' ')}" ${text}`)
     const token = randomUUID()
     const outputs = { stdout: new Output(), stderr: new Output() }
     let size = 0
     return new Promise((resolve, reject) => {
-      const end = (result: ProgramResult | ProgramError): void => {
+      const end = (result: Launched | ProgramError): void => {
         clearTimeout(timer)
         this.#running = undefined
         if (!(result instanceof ProgramError)) return resolve(result)
@@ -124,7 +137,7 @@ class Shell {
           if (exitCode === undefined || outputs.stderr.status === undefined) return
           if (exitCode === 126 || exitCode === 127) end(cannotRun(program, exitCode === 127 ? 'ENOENT' : 'EACCES', limits.whenMissing))
           else if (exitCode > 128) end(failure('killed', `was ended by signal ${exitCode - 128}`))
-          else end({ exitCode, stdout: outputs.stdout.text(), stderr: outputs.stderr.text().slice(1) })
+          else end({ exitCode, stdout: outputs.stdout.written(), stderr: textOf(outputs.stderr.written()).slice(1) })
         },
       }
       // The first write fails if this process is gone, and the braces make a partial line a syntax error. Nothing starts in either case.

@@ -49,6 +49,23 @@ test('a command that changes an option is answered with the new option', async (
   expect(calls().map((call) => call.split(' ', 2).join(' '))).toEqual([`net-options ${name}`, `status ${name}`, `show ${name}`])
 })
 
+test('the expected effect of a command needs no reading of the options, and any other change does', async () => {
+  const { volumes, drbd, calls, name, other } = await start()
+  const shows = () => calls().filter((call) => call.startsWith('show'))
+  const disconnect = (resource: string) => drbd.execute({ kind: 'disconnect-force', resource, peer: 'b1', peerNodeId: 1 })
+  volumes.losePeer([name])
+  await until(() => expect(JSON.stringify(drbd.snapshot())).toContain('"Connecting"'))
+  await disconnect(name)
+  const { snapshot } = await drbd.execute({ kind: 'resume-io', resource: name, minor: 1_000 })
+  expect(named((snapshot as KnownDrbd).resources, name)).toMatchObject({
+    suspended: { fencing: false },
+    connections: [{ connectionState: 'StandAlone' }],
+  })
+  expect(shows()).toHaveLength(1)
+  await disconnect(other)
+  expect(shows().at(-1)).toBe(`show ${other} --json --show-defaults`)
+})
+
 test('everything is read if a resource is gone, or if many change at once', async () => {
   const { volumes, drbd, calls, name } = await start()
   volumes.remove(name)

@@ -1,15 +1,17 @@
 /** Reads and controls the local DRBD through drbdsetup. Adapter. */
 import { accessSync, readFileSync } from 'node:fs'
+import { textOf } from '../../../lib/launcher.ts'
 import { messageOf } from '../../../lib/problem.ts'
 import type { DrbdCommand } from '../commands.ts'
 import { withCounters } from './counters.ts'
 import { CommandRunner } from './execute.ts'
 import { EventFollower } from './follower.ts'
-import { isSameData, named, type Resource, reusing } from '../model.ts'
+import { connectionTo, isSameData, named, type Resource, reusing } from '../model.ts'
 import { Namespaces } from './namespaces.ts'
 import { NewConnections } from './new-connections.ts'
+import { RepeatedAnswer } from './repeated.ts'
 import { parseShow, type ShownResource } from './show.ts'
-import { parseStatus, StatusParser } from './status.ts'
+import { IO_COUNTERS, parseStatus } from './status.ts'
 
 export interface DrbdConfiguration {
   /** Name or absolute path of drbdsetup. */
@@ -75,7 +77,7 @@ export interface Drbd {
   readonly stop: () => void
 }
 
-/** Options rarely change, so they are read only after a state change or a command, and at this interval. */
+/** Options rarely change, so they are read only at this interval and when `#needsOptions` says so. */
 const SHOWN_EVERY_READINGS = 5
 
 /** One complete reading is cheaper than single readings of more resources than this. */
@@ -113,12 +115,13 @@ export class LocalDrbd implements Drbd {
   readonly #timer: NodeJS.Timeout
   readonly #listeners = new Set<DrbdListener>()
   readonly #newConnections = new NewConnections()
-  readonly #statusParser = new StatusParser()
+  readonly #allStates = new RepeatedAnswer(parseStatus, IO_COUNTERS)
+  readonly #allOptions = new RepeatedAnswer((text) => reusing(this.#shown(), this.#parseShow(text)))
+  /** By resource, until the reading after the command has ended. */
+  readonly #commands = new Map<string, DrbdCommand>()
   #current: DrbdSnapshot = { kind: 'unknown', reason: 'not read yet' }
   #reading: Wanted | undefined
   #next: Wanted | undefined
-  /** The last complete output of `show`. It is large and nearly always the same, so it is parsed once. */
-  #lastShow: { readonly text: string; readonly shown: readonly ShownResource[] } | undefined
   #isStopped = false
 
   constructor(configuration: DrbdConfiguration, { nowMs }: { readonly nowMs: () => number }) {
@@ -145,9 +148,12 @@ export class LocalDrbd implements Drbd {
   }
 
   async execute(command: DrbdCommand, onExit?: () => void): Promise<Executed> {
+    this.#commands.set(command.resource, command)
     const result = await this.#run(command).catch((error: unknown) => ({ exitCode: undefined, message: messageOf(error) }))
     if (result.exitCode !== undefined) onExit?.()
-    return { ...result, snapshot: await this.#request([command.resource], CHANGES_OPTIONS.has(command.kind)) }
+    const snapshot = await this.#request([command.resource], CHANGES_OPTIONS.has(command.kind))
+    this.#commands.delete(command.resource)
+    return { ...result, snapshot }
   }
 
   stop(): void {
@@ -160,9 +166,12 @@ export class LocalDrbd implements Drbd {
   async #run(command: DrbdCommand): Promise<Omit<Executed, 'snapshot'>> {
     const { procDrbd } = this.#configuration
     if (!exists(procDrbd)) throw new Error(`not run: ${procDrbd} is absent, so the DRBD module is not loaded`)
-    const shown = this.#current.kind === 'known' ? named(this.#current.shown, command.resource) : undefined
-    const { exitCode, stdout, stderr } = await this.#runner.run(command, shown)
+    const { exitCode, stdout, stderr } = await this.#runner.run(command, named(this.#shown() ?? [], command.resource))
     return { exitCode, message: (stderr || stdout).trim().slice(0, 1000) }
+  }
+
+  #shown(): readonly ShownResource[] | undefined {
+    return this.#current.kind === 'known' ? this.#current.shown : undefined
   }
 
   #poll(): void {
@@ -230,7 +239,7 @@ export class LocalDrbd implements Drbd {
           readAtMs,
           true,
         )
-        if (needsOptions(wanted, before, resource)) options.push(await this.#show(name))
+        if (this.#needsOptions(wanted, before, resource)) options.push(await this.#show(name))
         return resource
       }),
     )
@@ -259,9 +268,16 @@ export class LocalDrbd implements Drbd {
     return { kind: 'known', readAtMs, resources, ...(await this.#readOptions(before)) }
   }
 
+  /** A change of state may come from `drbdadm adjust`, which also sets options. The expected effect of a command is no sign of that. */
+  #needsOptions(wanted: Wanted, before: KnownDrbd, resource: Resource): boolean {
+    const known = named(before.resources, resource.name)
+    if (known === undefined || wanted.options.has(resource.name)) return true
+    return !isSameState(resource, known) && !isOnlyEffectOf(this.#commands.get(resource.name), known, resource)
+  }
+
   /** Reads the options of the resources that changed. @returns undefined if a complete reading is needed, or cheaper. */
   async #updateOptions(wanted: Wanted, before: KnownDrbd, resources: readonly Resource[]): Promise<KnownDrbd['shown'] | undefined> {
-    const names = resources.filter((resource) => needsOptions(wanted, before, resource)).map(({ name }) => name)
+    const names = resources.filter((resource) => this.#needsOptions(wanted, before, resource)).map(({ name }) => name)
     if (resources.length !== before.resources.length || names.length > maxSingleShows(resources.length)) return undefined
     if (!names.every((name) => named(before.resources, name) && named(before.shown, name))) return undefined
     return replacing(before.shown, await Promise.all(names.map((name) => this.#show(name))))
@@ -273,9 +289,7 @@ export class LocalDrbd implements Drbd {
     let shown: readonly ShownResource[] = []
     let usermodeHelper: string | undefined
     try {
-      const text = await this.#runner.ask('show')
-      if (this.#lastShow?.text !== text) this.#lastShow = { text, shown: reusing(before?.shown, this.#parseShow(text)) }
-      shown = reusing(before?.shown, this.#lastShow.shown)
+      shown = reusing(before?.shown, this.#allOptions.parse(await this.#runner.ask('show')))
     } catch (error) {
       problems.push(messageOf(error))
     }
@@ -290,13 +304,13 @@ export class LocalDrbd implements Drbd {
   async #status(name?: string): Promise<readonly Resource[]> {
     const { counters, signals } = this.#follower
     const before = counters.copy(name)
-    const text = await this.#runner.ask('status', name)
-    const resources = name === undefined ? this.#statusParser.parse(text) : parseStatus(text)
+    const answer = await this.#runner.ask('status', name)
+    const resources = name === undefined ? this.#allStates.parse(answer) : parseStatus(textOf(answer))
     return resources.map((resource) => this.#withNodeNames(signals.addTo(withCounters(resource, before, counters))))
   }
 
   async #show(name: string): Promise<ShownResource> {
-    return named(this.#parseShow(await this.#runner.ask('show', name)), name) ?? missing(name)
+    return named(this.#parseShow(textOf(await this.#runner.ask('show', name))), name) ?? missing(name)
   }
 
   #parseShow(text: string): readonly ShownResource[] {
@@ -339,8 +353,18 @@ const stateOf = (resource: Resource | undefined): string | undefined =>
 
 const isSameState = (a: Resource, b: Resource | undefined): boolean => a === b || stateOf(a) === stateOf(b)
 
-const needsOptions = (wanted: Wanted, before: KnownDrbd, resource: Resource): boolean =>
-  wanted.options.has(resource.name) || !isSameState(resource, named(before.resources, resource.name))
+/** Whether nothing has changed but what the command does to a resource that has lost a peer. */
+function isOnlyEffectOf(command: DrbdCommand | undefined, before: Resource, after: Resource): boolean {
+  if (command?.kind === 'resume-io') return isSameState({ ...before, suspended: { ...before.suspended, fencing: false } }, after)
+  if (command?.kind !== 'disconnect-force') return false
+  const closed = connectionTo(after, command.peer)
+  const connections = before.connections.map((one) =>
+    one.peer === closed?.peer && one.connectionState === 'Connecting'
+      ? { ...one, connectionState: 'StandAlone' as const, losses: closed.losses }
+      : one,
+  )
+  return isSameState({ ...before, connections }, after)
+}
 
 const areSameStates = (a: readonly Resource[], b: readonly Resource[]): boolean =>
   a.length === b.length && a.every((one, index) => isSameState(one, b[index]))

@@ -1,6 +1,6 @@
 /** Runs drbdsetup, in the connection's network namespace if DRBD requires that. Adapter. */
 import type { ProgramResult } from '../../../lib/exec.ts'
-import { Launcher } from '../../../lib/launcher.ts'
+import { type Chunks, type Launched, Launcher, textOf } from '../../../lib/launcher.ts'
 import { commandLines, type DrbdCommand } from '../commands.ts'
 import type { Namespaces } from './namespaces.ts'
 import type { ShownResource } from './show.ts'
@@ -31,7 +31,7 @@ export class CommandRunner {
   }
 
   /** @returns the JSON of one resource, or of all. @throws if drbdsetup failed. */
-  async ask(query: keyof typeof QUERIES, resource?: string): Promise<string> {
+  async ask(query: keyof typeof QUERIES, resource?: string): Promise<Chunks> {
     const line = [query, ...(resource === undefined ? [] : [resource]), ...QUERIES[query]]
     const { exitCode, stdout, stderr } = await this.#launch([], line, this.#timeoutMs, MAX_STUCK.query)
     if (exitCode !== 0) throw new Error(`"${this.#program} ${line.join(' ')}" exited with code ${exitCode}: ${stderr.trim().slice(0, 500)}`)
@@ -58,17 +58,21 @@ export class CommandRunner {
   }
 
   async #runLine(line: readonly string[], timeoutMs: number, address: string | undefined): Promise<ProgramResult> {
-    const refused = await this.#launch([], line, timeoutMs, MAX_STUCK.command)
+    const runWith = async (prefix: readonly string[]): Promise<ProgramResult> => {
+      const result = await this.#launch(prefix, line, timeoutMs, MAX_STUCK.command)
+      return { ...result, stdout: textOf(result.stdout) }
+    }
+    const refused = await runWith([])
     if (!isWrongNamespace(refused) || address === undefined) return refused
     for (const file of await this.#namespaces.withAddress(address)) {
-      const result = await this.#launch(['nsenter', `--net=${file}`], line, timeoutMs, MAX_STUCK.command)
+      const result = await runWith(['nsenter', `--net=${file}`])
       if (!isWrongNamespace(result)) return result
     }
     const advice = `The network namespace of ${address} was not found: mount the host's /proc at drbd.hostProc, or move DRBD to the host network`
     return { ...refused, stderr: `${refused.stderr.trim()}. ${advice}` }
   }
 
-  async #launch(prefix: readonly string[], parameters: readonly string[], timeoutMs: number, maxStuck: number): Promise<ProgramResult> {
+  async #launch(prefix: readonly string[], parameters: readonly string[], timeoutMs: number, maxStuck: number): Promise<Launched> {
     const run = { line: parameters.join(' ') }
     if ([...this.#stuck].filter(({ line }) => line === run.line).length >= maxStuck)
       throw new Error(`an earlier "drbdsetup ${run.line}" ${STUCK_CAUSE}`)

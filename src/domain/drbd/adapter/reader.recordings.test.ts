@@ -6,7 +6,8 @@ import { recordingsOf } from '../../../../test/support/recordings.ts'
 import { ChangeDetector, parseEvent } from './events2.ts'
 import type { Resource } from '../model.ts'
 import { parseShow } from './show.ts'
-import { parseStatus, StatusParser } from './status.ts'
+import { RepeatedAnswer } from './repeated.ts'
+import { IO_COUNTERS, parseStatus } from './status.ts'
 
 const [ofLabs, ofFreezeMode] = [recordingsOf('drbd'), recordingsOf('drbd-freeze')]
 
@@ -16,14 +17,25 @@ describe('the recordings', () => {
   const eventFiles = files.filter((file) => /events2.*\.txt$/.test(basename(file)))
 
   test('are parsed again only if more than the I/O counters changed', () => {
-    const parser = new StatusParser()
+    const answer = new RepeatedAnswer(parseStatus, IO_COUNTERS)
+    const parse = (text: string, chunkBytes = 1_000) => {
+      const bytes = Buffer.from(text)
+      const starts = Array.from({ length: Math.ceil(bytes.length / chunkBytes) }, (_, index) => index * chunkBytes)
+      return answer.parse(starts.map((start) => bytes.subarray(start, start + chunkBytes)))
+    }
     for (const file of statusFiles) {
       const text = readFileSync(file, 'utf8')
-      const parsed = parser.parse(text)
+      const parsed = parse(text)
       expect(parsed, file).toEqual(parseStatus(text))
-      expect(parser.parse(text.replace(/("(?:written|sent|upper-pending)": *)/g, (key) => `${key}7`)), file).toBe(parsed)
+      expect(
+        parse(
+          text.replace(/("(?:written|sent|upper-pending)": *)/g, (key) => `${key}7`),
+          37,
+        ),
+        file,
+      ).toBe(parsed)
       const changed = text.replace(/("out-of-sync": *)/g, (key) => `${key}7`)
-      expect(parser.parse(changed), file).toEqual(parseStatus(changed))
+      expect(parse(changed), file).toEqual(parseStatus(changed))
     }
   })
 

@@ -24,18 +24,7 @@ export function parseStatus(text: string): readonly Resource[] {
 }
 
 /** The counters that change with each read or write. The model has none of them. */
-const IO_COUNTERS = /"(?:read|written|received|sent|(?:al|bm)-writes|(?:upper-|lower-)?pending|unacked|(?:ap|rs)-in-flight)": *\d+/g
-
-/** `parseStatus` for repeated readings. It parses only if more than the I/O counters changed, and otherwise returns the same list. */
-export class StatusParser {
-  #last: { readonly state: string; readonly resources: readonly Resource[] } | undefined
-
-  parse(text: string): readonly Resource[] {
-    const state = text.replace(IO_COUNTERS, '#')
-    if (this.#last?.state !== state) this.#last = { state, resources: parseStatus(text) }
-    return this.#last.resources
-  }
-}
+export const IO_COUNTERS = /"(?:read|written|received|sent|(?:al|bm)-writes|(?:upper-|lower-)?pending|unacked|(?:ap|rs)-in-flight)": *\d+/g
 
 function readResource(json: JsonReader): Resource {
   const suspended = {
