@@ -11,7 +11,7 @@ import { Namespaces } from './namespaces.ts'
 import { NewConnections } from './new-connections.ts'
 import { RepeatedAnswer } from './repeated.ts'
 import { parseShow, type ShownResource } from './show.ts'
-import { IO_COUNTERS, parseStatus } from './status.ts'
+import { parseStatus, repeatedStatus } from './status.ts'
 
 export interface DrbdConfiguration {
   /** Name or absolute path of drbdsetup. */
@@ -115,7 +115,7 @@ export class LocalDrbd implements Drbd {
   readonly #timer: NodeJS.Timeout
   readonly #listeners = new Set<DrbdListener>()
   readonly #newConnections = new NewConnections()
-  readonly #allStates = new RepeatedAnswer(parseStatus, IO_COUNTERS)
+  readonly #allStates = repeatedStatus()
   readonly #allOptions = new RepeatedAnswer((text) => reusing(this.#shown(), this.#parseShow(text)))
   /** By resource, until the reading after the command has ended. */
   readonly #commands = new Map<string, DrbdCommand>()
@@ -272,7 +272,7 @@ export class LocalDrbd implements Drbd {
   #needsOptions(wanted: Wanted, before: KnownDrbd, resource: Resource): boolean {
     const known = named(before.resources, resource.name)
     if (known === undefined || wanted.options.has(resource.name)) return true
-    return !isSameState(resource, known) && !isOnlyEffectOf(this.#commands.get(resource.name), known, resource)
+    return !isSameSetting(resource, known) && !isSameSetting(resource, expectedAfter(this.#commands.get(resource.name), known, resource))
   }
 
   /** Reads the options of the resources that changed. @returns undefined if a complete reading is needed, or cheaper. */
@@ -353,17 +353,22 @@ const stateOf = (resource: Resource | undefined): string | undefined =>
 
 const isSameState = (a: Resource, b: Resource | undefined): boolean => a === b || stateOf(a) === stateOf(b)
 
-/** Whether nothing has changed but what the command does to a resource that has lost a peer. */
-function isOnlyEffectOf(command: DrbdCommand | undefined, before: Resource, after: Resource): boolean {
-  if (command?.kind === 'resume-io') return isSameState({ ...before, suspended: { ...before.suspended, fencing: false } }, after)
-  if (command?.kind !== 'disconnect-force') return false
-  const closed = connectionTo(after, command.peer)
+/** The same without the requests in flight, which differ in most readings of a busy volume. */
+const settingOf = (resource: Resource): string | undefined => stateOf(resource)?.replaceAll(/,"unansweredAtKib":\d+/g, '')
+
+const isSameSetting = (a: Resource, b: Resource): boolean => a === b || settingOf(a) === settingOf(b)
+
+/** What a command makes of a resource that has lost a peer. @param read gives the number of losses, which a disconnect may raise */
+function expectedAfter(command: DrbdCommand | undefined, before: Resource, read: Resource): Resource {
+  if (command?.kind === 'resume-io') return { ...before, suspended: { ...before.suspended, fencing: false } }
+  if (command?.kind !== 'disconnect-force') return before
+  const { losses } = connectionTo(read, command.peer) ?? {}
   const connections = before.connections.map((one) =>
-    one.peer === closed?.peer && one.connectionState === 'Connecting'
-      ? { ...one, connectionState: 'StandAlone' as const, losses: closed.losses }
+    one.peer === command.peer && one.connectionState === 'Connecting'
+      ? { ...one, connectionState: 'StandAlone' as const, ...(losses !== undefined && { losses }) }
       : one,
   )
-  return isSameState({ ...before, connections }, after)
+  return { ...before, connections }
 }
 
 const areSameStates = (a: readonly Resource[], b: readonly Resource[]): boolean =>

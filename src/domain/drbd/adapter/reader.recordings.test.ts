@@ -3,11 +3,11 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { recordingsOf } from '../../../../test/support/recordings.ts'
+import { drbdFixture } from '../../../../test/support/survivor-views.ts'
 import { ChangeDetector, parseEvent } from './events2.ts'
 import type { Resource } from '../model.ts'
 import { parseShow } from './show.ts'
-import { RepeatedAnswer } from './repeated.ts'
-import { IO_COUNTERS, parseStatus } from './status.ts'
+import { parseStatus, repeatedStatus } from './status.ts'
 
 const [ofLabs, ofFreezeMode] = [recordingsOf('drbd'), recordingsOf('drbd-freeze')]
 
@@ -17,14 +17,14 @@ describe('the recordings', () => {
   const eventFiles = files.filter((file) => /events2.*\.txt$/.test(basename(file)))
 
   test('are parsed again only if more than the I/O counters changed', () => {
-    const answer = new RepeatedAnswer(parseStatus, IO_COUNTERS)
+    const answer = repeatedStatus()
     const parse = (text: string, chunkBytes = 1_000) => {
       const bytes = Buffer.from(text)
       const starts = Array.from({ length: Math.ceil(bytes.length / chunkBytes) }, (_, index) => index * chunkBytes)
       return answer.parse(starts.map((start) => bytes.subarray(start, start + chunkBytes)))
     }
     for (const file of statusFiles) {
-      const text = readFileSync(file, 'utf8')
+      const text = readFileSync(file, 'utf8').replace(/("pending": *)\d+/g, (_, key: string) => `${key}0`)
       const parsed = parse(text)
       expect(parsed, file).toEqual(parseStatus(text))
       expect(
@@ -37,6 +37,16 @@ describe('the recordings', () => {
       const changed = text.replace(/("out-of-sync": *)/g, (key) => `${key}7`)
       expect(parse(changed), file).toEqual(parseStatus(changed))
     }
+  })
+
+  test('show a request that waits for its peer, and whether data still flows', () => {
+    const answer = repeatedStatus()
+    const idle = drbdFixture('healthy.status-9.34').replace(/"received": *\d+/g, '"received": 0')
+    const unansweredAt = (pending: number, sent: number) => {
+      const text = idle.replace(/"pending": *\d+/g, `"pending": ${pending}`).replace(/"sent": *\d+/g, `"sent": ${sent}`)
+      return answer.parse([Buffer.from(text)])[0]?.connections[0]?.volumes[0]?.unansweredAtKib
+    }
+    expect([unansweredAt(0, 4), unansweredAt(1, 8), unansweredAt(1, 12), unansweredAt(0, 12)]).toEqual([undefined, 8, 12, undefined])
   })
 
   test('are all present', () => {

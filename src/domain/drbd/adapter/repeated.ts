@@ -2,25 +2,31 @@
 import { createHash } from 'node:crypto'
 import { type Chunks, textOf } from '../../../lib/launcher.ts'
 
+/** The parts of each line that do not matter, and the results in which they do. */
+interface Noise<T> {
+  readonly ignored: RegExp
+  readonly unless: (parsed: T) => boolean
+}
+
 /**
  * With 200 volumes an answer has a megabyte, and is nearly always the same. It is compared in the pieces in which it arrived, because a
  * string of that size costs a collection of the whole heap.
  */
 export class RepeatedAnswer<T> {
   readonly #parse: (text: string) => T
-  readonly #ignored: RegExp | undefined
+  readonly #noise: Noise<T> | undefined
   #last: { readonly digest: string; readonly parsed: T } | undefined
 
-  /** @param ignored matches the parts of a line that `parse` does not need */
-  constructor(parse: (text: string) => T, ignored?: RegExp) {
+  constructor(parse: (text: string) => T, noise?: Noise<T>) {
     this.#parse = parse
-    this.#ignored = ignored
+    this.#noise = noise
   }
 
   /** @returns the same object as before if nothing has changed. */
   parse(answer: Chunks): T {
-    const digest = digestOf(answer, this.#ignored)
-    if (this.#last?.digest !== digest) this.#last = { digest, parsed: this.#parse(textOf(answer)) }
+    const digest = digestOf(answer, this.#noise?.ignored)
+    if (this.#last?.digest !== digest || this.#noise?.unless(this.#last.parsed))
+      this.#last = { digest, parsed: this.#parse(textOf(answer)) }
     return this.#last.parsed
   }
 }

@@ -12,6 +12,7 @@ import {
   type Volume,
 } from '../model.ts'
 import { type JsonReader, readJsonArray, refuseTwins } from './reader.ts'
+import { RepeatedAnswer } from './repeated.ts'
 
 /**
  * Every resource of this node, ordered by name. Keys that are not in the model are ignored: newer utils add some (`open`, `tls`, `paths`).
@@ -23,8 +24,15 @@ export function parseStatus(text: string): readonly Resource[] {
   return refuseTwins('status', 'the resource name', resources, ({ name }) => name).toSorted((a, b) => (a.name < b.name ? -1 : 1))
 }
 
-/** The counters that change with each read or write. The model has none of them. */
-export const IO_COUNTERS = /"(?:read|written|received|sent|(?:al|bm)-writes|(?:upper-|lower-)?pending|unacked|(?:ap|rs)-in-flight)": *\d+/g
+/** The counters that change with each read or write. The model needs none of them, unless a request is `pending` at a peer. */
+const IO_COUNTERS = /"(?:read|written|received|sent|(?:al|bm)-writes|(?:upper|lower)-pending|unacked|(?:ap|rs)-in-flight)": *\d+/g
+
+const isUnanswered = ({ connections }: Resource): boolean =>
+  connections.some(({ volumes }) => volumes.some(({ unansweredAtKib }) => unansweredAtKib !== undefined))
+
+/** `parseStatus` for repeated readings. It returns the same list if only counters changed that the model does not need. */
+export const repeatedStatus = (): RepeatedAnswer<readonly Resource[]> =>
+  new RepeatedAnswer(parseStatus, { ignored: IO_COUNTERS, unless: (resources) => resources.some(isUnanswered) })
 
 function readResource(json: JsonReader): Resource {
   const suspended = {
