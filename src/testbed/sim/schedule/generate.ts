@@ -7,6 +7,7 @@ import { faultOf } from './draw-fault.ts'
 import { withEnding } from './endings.ts'
 import { addEpisodes, strikeOf } from './episodes.ts'
 import { mayChangeMembers, memberChangesOf, updatesOf, versionOf, withCopy } from './members.ts'
+import { cutDuringSnapshot, outageWithinGrace, withOpening } from './openings.ts'
 import { type Random, randomFrom } from './random.ts'
 import { rollOutsOf } from './roll-outs.ts'
 import {
@@ -68,9 +69,9 @@ const moments: readonly (readonly [Moment, number])[] = [
 ]
 
 export function generate(seed: number, profile: Profile): Schedule {
-  if (profile === 'array') return withKindsOfVms(withArray(generate(seed, 'steady')))
+  if (profile === 'array') return withOpening(withKindsOfVms(withArray(generate(seed, 'steady'))), outageWithinGrace)
   if (profile === 'steady') return draw(seed, 'hostile', true)
-  if (profile === 'linstor') return draw(seed, 'hostile', false, linstorWorldOf)
+  if (profile === 'linstor') return withOpening(draw(seed, 'hostile', false, linstorWorldOf), cutDuringSnapshot)
   const datastore = datastoreOf(seed)
   const schedule = draw(seed, profile, datastore !== undefined)
   if (datastore) return withDatastore(schedule, datastore)
