@@ -3,6 +3,15 @@
  * of reviews and retries, stay with their adapter.
  */
 
+// Readings.
+
+/** An older reading counts as unknown. More than two polls and a slow run of drbdsetup; by default less than `MAX_REPORTED_READING_AGE_MS`. */
+export const maxReadingAgeMs = (readEveryMs: number): number => 3 * readEveryMs + 1_000
+/** All options are read at this interval. Several polls, because they are large; a change that nothing announces goes unnoticed for this long. */
+export const optionsEveryMs = (readEveryMs: number): number => 5 * readEveryMs
+/** How long the saved state outlives its volume. Longer than a volume is down for a repair; that of a deleted one stays in the file meanwhile. */
+export const MAX_GONE_DAYS = 30
+
 // Reports of other agents.
 
 /** The interval of unchanged reports, because datagrams can be lost. More than the cost of a report allows; well below `REPORT_AGE_MS`. */
@@ -28,6 +37,10 @@ export const MAX_LOST_MS = 10_000
 export const MAX_SHUTDOWN_MS = 30_000
 /** Added to a ping timeout before a thaw. More than the delay of a reading; each thaw without a tie-breaker waits this much longer. */
 export const PING_MARGIN_MS = 500
+/** Added to the ping timeout until which a lost Primary may answer reads. More than the delay of a kernel timer; `staleReads: wait` adds it to each takeover. */
+export const STALE_READS_MARGIN_MS = 200
+/** DRBD's own defaults, which count if the options could not be read. */
+export const DEFAULT_PING = { pingIntMs: 10_000, pingTimeoutMs: 500 } as const
 
 // Connections.
 
@@ -61,6 +74,8 @@ export const SUSPICION_SETTLE_MS = 3_000
 export const HANGING_AFTER_MS = 1_500
 /** No second copy follows within this time. At least `REPORT_AGE_MS`, because an old report still asks for it; a second fault waits this long. */
 export const COPY_RETRY_MS = 10_000
+/** How long a volume keeps its place for a full copy without asking. More than `REPORT_EVERY_MS`; less important copies wait this long for it. */
+export const COPY_TURN_MS = 5_000
 /** Two replicas that are not in sync and make no progress for this long are stalled. More than an exchange of bitmaps; a writer may be frozen meanwhile. */
 export const STALLED_AFTER_MS = 10_000
 

@@ -12,6 +12,7 @@ import { NewConnections } from './new-connections.ts'
 import { RepeatedAnswer } from './repeated.ts'
 import { parseShow, type ShownResource } from './show.ts'
 import { parseStatus, repeatedStatus } from './status.ts'
+import { optionsEveryMs } from '../times.ts'
 
 export interface DrbdConfiguration {
   /** Name or absolute path of drbdsetup. */
@@ -76,9 +77,6 @@ export interface Drbd {
   readonly execute: (command: DrbdCommand, onExit?: () => void) => Promise<Executed>
   readonly stop: () => void
 }
-
-/** Options rarely change, so they are read only at this interval and when `#needsOptions` says so. */
-const SHOWN_EVERY_READINGS = 5
 
 /** One complete reading is cheaper than single readings of more resources than this. */
 export const maxSingleReadings = (resources: number): number => Math.min(32, resources / 8)
@@ -262,7 +260,7 @@ export class LocalDrbd implements Drbd {
     } catch (error) {
       return { kind: 'unknown', reason: messageOf(error) }
     }
-    const isRecent = before?.problems.length === 0 && readAtMs - before.shownAtMs < SHOWN_EVERY_READINGS * readEveryMs
+    const isRecent = before?.problems.length === 0 && readAtMs - before.shownAtMs < optionsEveryMs(readEveryMs)
     const shown = isRecent ? await this.#updateOptions(wanted, before, resources).catch(() => undefined) : undefined
     if (before && shown) return { ...before, readAtMs, rereadAtMs: undefined, resources, shown }
     return { kind: 'known', readAtMs, resources, ...(await this.#readOptions(before)) }
@@ -331,7 +329,7 @@ export class LocalDrbd implements Drbd {
  */
 function confirmedAt(nowMs: number, snapshot: DrbdSnapshot, readEveryMs: number): KnownDrbd | undefined {
   if (snapshot.kind !== 'known' || snapshot.problems.length > 0) return undefined
-  const isRecent = nowMs - snapshot.readAtMs < 2 * readEveryMs && nowMs - snapshot.shownAtMs < SHOWN_EVERY_READINGS * readEveryMs
+  const isRecent = nowMs - snapshot.readAtMs < 2 * readEveryMs && nowMs - snapshot.shownAtMs < optionsEveryMs(readEveryMs)
   const isHealthy = snapshot.resources.every(({ connections }) =>
     connections.every(({ connectionState }) => connectionState === 'Connected'),
   )

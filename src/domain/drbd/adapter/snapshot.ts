@@ -1,5 +1,6 @@
 /** Queries on a reading of DRBD's state. Pure. */
 import type { DrbdSnapshot, KnownDrbd } from './drbdsetup.ts'
+import { maxReadingAgeMs } from '../times.ts'
 
 export const knownOf = (snapshot: DrbdSnapshot): KnownDrbd | undefined => (snapshot.kind === 'known' ? snapshot : undefined)
 
@@ -9,6 +10,6 @@ export const readAtMsOf = ({ readAtMs, rereadAtMs }: KnownDrbd, name: string): n
 
 /** An old reading counts as unknown. */
 export function freshSnapshot(snapshot: DrbdSnapshot, readEveryMs: number, nowMs: number): DrbdSnapshot {
-  if (snapshot.kind !== 'known' || nowMs - snapshot.readAtMs < 3 * readEveryMs + 1_000) return snapshot
+  if (snapshot.kind !== 'known' || nowMs - snapshot.readAtMs < maxReadingAgeMs(readEveryMs)) return snapshot
   return { kind: 'unknown', reason: `read ${nowMs - snapshot.readAtMs} ms ago` }
 }

@@ -9,7 +9,7 @@ import { type Connection, type DiskState, isDisklessPeer, isKnownBehind, type Re
 import { optionsOf } from '../volume/freeze-mode.ts'
 import type { ReplicaMemory } from '../volume/memory.ts'
 import type { SurvivorView } from './survivor-view.ts'
-import { DETACH_MS, NEXT_DETACH_STEP_MS, PING_MARGIN_MS } from '../times.ts'
+import { DEFAULT_PING, DETACH_MS, NEXT_DETACH_STEP_MS, PING_MARGIN_MS } from '../times.ts'
 
 /** A diskless peer cannot be outdated, so its shutdown would freeze the writer. Freeze mode is turned off towards it while it is still connected. */
 export function planTieBreakerLeaving(
@@ -104,7 +104,7 @@ export function mayLoseMore(
     Math.max(firstReadAtMs, memory.has(peer) ? (memory.get(peer)?.lostAtMs ?? readAtMs) : -Infinity)
   const lostAtMs = Math.max(...connections.filter(({ connectionState }) => connectionState !== 'Connected').map(lossOf))
   return connections.some((one) => {
-    const { pingIntMs = 10_000, pingTimeoutMs = 500 } = optionsOf(shown, one) ?? {}
+    const { pingIntMs = DEFAULT_PING.pingIntMs, pingTimeoutMs = DEFAULT_PING.pingTimeoutMs } = optionsOf(shown, one) ?? {}
     return one.connectionState === 'Connected' && readAtMs - lostAtMs < pingIntMs + pingTimeoutMs + PING_MARGIN_MS
   })
 }

@@ -35,7 +35,7 @@ import { leavingNodes, reportedBehindAtMs, reportedBy } from '../site/reports.ts
 import { approvedBy, basesOf, currentSources, detachedPeers, isStillCurrent, lastAcks } from '../volume/saved-verdicts.ts'
 import type { SavedVolume } from '../volume/saved-volume.ts'
 import type { KeptReplicas } from '../volume/state-file.ts'
-import { NEW_EPOCH_GRACE_MS } from '../times.ts'
+import { DEFAULT_PING, NEW_EPOCH_GRACE_MS, STALE_READS_MARGIN_MS } from '../times.ts'
 
 /** Everything that the plan of one volume depends on, besides its reading. */
 export interface PlanFacts {
@@ -367,7 +367,7 @@ function maxLostReadsMs({ connections }: Resource, shown: ShownResource | undefi
   const lost = connections.filter(({ peer }) => fenced.has(peer))
   const reads = lost.map((connection) => {
     const given = optionsOf(shown, connection)
-    return (given?.pingIntMs ?? 10_000) + (given?.pingTimeoutMs ?? 500) + 200
+    return (given?.pingIntMs ?? DEFAULT_PING.pingIntMs) + (given?.pingTimeoutMs ?? DEFAULT_PING.pingTimeoutMs) + STALE_READS_MARGIN_MS
   })
   return Math.max(0, ...reads)
 }
