@@ -121,3 +121,8 @@ test('a frozen diskless writer that lacks a connection is sent to its cause', ()
   const a2 = writer.map((entry) => ({ ...entry, ...LOST, isFrozen: true }))
   expect(stepOf({ a1: [end('b1')], b1: [end('a1')], a2 })?.next).toMatch(/^ROOMFENCE_NODE=a2 .* "A refused connection"$/)
 })
+
+test('a step with kubectl says that it needs an API server, and what to do without one', () => {
+  const text = volumesText(volumesOf(factsOf({ a1: [end('b1')], b1: [end('a1', { isOwnUpToDate: false })] })))
+  expect(text).toMatch(/kubectl roomfence drbdadm status pvc-1[^]*They need an API server\. Without one: /)
+})

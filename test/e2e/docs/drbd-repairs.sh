@@ -111,14 +111,15 @@ bash -e 'No current replica is left 1'
 adm a1 primary pvc-1
 echo "result: no current replica: $(get "/dev/drbd${ID[a1]}" 1)"
 
-# Without the pause, b1 would copy from a2, which has the lowest node ID.
-create a1=/dev/ram0 b1=/dev/ram1 a2=/dev/ram2
+# Without the pause, b1 would copy from a2, because that connection was created first.
+create a2=/dev/ram2 a1=/dev/ram0 b1=/dev/ram1
 until_shown b1 '(peer-disk:UpToDate.*){2}'
 put /dev/ram0 1 kept
 put /dev/ram1 1 stale
 put /dev/ram2 1 third
 bash -e 'A suspect replica 2'
-until_shown b1 ' disk:UpToDate(.*peer-disk:UpToDate){2}'
+# b1 still knows a2 by its UUID from before the skipped first sync, and may call it Outdated.
+until_shown b1 ' disk:UpToDate'
 echo "result: third replica: $(on_both_disks 1)"
 
 # The satellite of b1 missed the end of a live migration.
