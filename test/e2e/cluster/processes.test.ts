@@ -29,7 +29,8 @@ describe('managed processes', () => {
     const keeper = keepProcesses('group')
     const program = keeper.start({ name: 'parent', command: 'sh', args: ['-c', 'sleep 1000 & exit 3'] })
     expect(await program.ended).toBe('code 3')
-    expect(markedProcesses(keeper.directory)).toHaveLength(1)
+    // The kernel shows no environment while the child is in `exec`.
+    await until('the child runs', 10_000, () => markedProcesses(keeper.directory).some(({ command }) => command === 'sleep 1000'))
     await keeper.stop()
     expect(markedProcesses(keeper.directory)).toEqual([])
     expect(existsSync(keeper.directory)).toBe(false)
