@@ -6,8 +6,8 @@ import { endTo, type Mesh, type MeshEnd, type MeshSide, meshSideOn, signalOn } f
 import type { SimNode } from '../../src/testbed/sim/world/world.ts'
 import { Site } from '../bench/site-life/site.ts'
 
-async function siteWithVmOn(home: string): Promise<Site> {
-  const site = new Site({ seed: 1, nodesOfRooms: [2, 2], watchdogMs: 5_000, volumes: [{ home, replicas: ['a1', 'b1'] }] })
+async function siteWithVmOn(home: string, replicas = ['a1', 'b1']): Promise<Site> {
+  const site = new Site({ seed: 1, nodesOfRooms: [2, 2], watchdogMs: 5_000, volumes: [{ home, replicas }] })
   await site.wait(15_000)
   site.beginEvent()
   return site
@@ -76,6 +76,19 @@ test('blocks that a verify found to differ raise an alarm, until an operator cho
   expect(nodeOf(site, 'a1').storage?.runtime.useReplica('vm0', 'ada').isAccepted).toBe(true)
   await site.wait(20_000)
   expect([alarmsOf(site), site.world.counts.get('drbd copy-all'), site.harm([]).violations]).toEqual([[], 1, []])
+})
+
+test('an operator can choose a third replica if DRBD has left marks between the other two', async () => {
+  const site = await siteWithVmOn('a2', ['a1', 'b1', 'b2'])
+  const choose = () => nodeOf(site, 'a1').storage?.runtime.useReplica('vm0', 'ada').isAccepted
+  const before = choose()
+  const [mesh, side, end] = endOf(site, 'b1', 'b2')
+  signalOn(mesh, side, end, 'verified')
+  end.marks = 16
+  await site.wait(20_000)
+  expect([before, alarmsOf(site), choose()]).toEqual([false, ['replicas-differ'], true])
+  await site.wait(40_000)
+  expect([alarmsOf(site), site.world.counts.get('drbd copy-all'), site.harm([]).violations]).toEqual([[], 2, []])
 })
 
 test('if an operator chooses both of two replicas that differ, the next choice decides', async () => {

@@ -160,9 +160,13 @@ export class VolumeReview {
     const { name, resource } = volume
     const reportOf = (peer: string) => entriesFor(peers.of(peer as NodeId, now, nowMs()), name)
     const detached = detachedPeers({ resource, membership: now, reportOf })
-    const answer = approve(resource, volume.saved.memory, now, by, detached.size > 0 || isInDispute(volume.saved))
+    const isDisputed = isInDispute(
+      volume.saved,
+      resource.connections.flatMap(({ peer }) => reportOf(peer)),
+    )
+    const answer = approve(resource, volume.saved.memory, now, by, detached.size > 0 || isDisputed)
     if (!answer.isApproved) return { isAccepted: false, reason: answer.reason }
-    volumes.change(volume, afterApproval(volume.saved, resource, answer.approval, nowMs()))
+    volumes.change(volume, afterApproval(volume.saved, resource, answer.approval, isDisputed, nowMs()))
     if (detached.size > 0) volumes.change(volume, { verdict: acceptedBeside(volume.saved.verdict, detached, now) })
     const fenced = [...answer.approval.fences.keys()]
     const lost = fenced.join(', ')

@@ -69,5 +69,5 @@ test('a node that consents to its fence does not trust its replicas, although it
 
 test('a replica is in dispute while it is suspect or differs from another', () => {
   const changes = [{}, { suspicion: { kind: 'full' } }, { differing: new Set(['b1']) }]
-  expect(changes.map((change) => isInDispute({ ...NEW_VOLUME, ...change } as SavedVolume))).toEqual([false, true, true])
+  expect(changes.map((change) => isInDispute({ ...NEW_VOLUME, ...change } as SavedVolume, []))).toEqual([false, true, true])
 })

@@ -1,4 +1,5 @@
 /** What this node saves of one volume, and how commands and readings change it. Pure. */
+import type { StorageEntry } from '../../../consensus/wire/storage-report.ts'
 import { isKilling } from '../../../consensus/protocol/running.ts'
 import type { State } from '../../../consensus/protocol/state.ts'
 import type { DrbdCommand } from '../commands.ts'
@@ -156,16 +157,26 @@ export function afterReading(
   return ended.length === 0 ? undefined : { touched: withoutPeers(touched, ended), unlocked: withoutPeers(unlocked, ended) }
 }
 
-/** The other replicas may have writes that this one lacks. */
-export const isInDispute = ({ suspicion, differing }: SavedVolume): boolean => suspicion !== undefined || differing !== undefined
+/**
+ * Nothing shows which replica has every write. DRBD may hold the marks of a difference on another node only.
+ * @param peerEnds the reports of the other nodes on this volume
+ */
+export const isInDispute = ({ suspicion, differing }: SavedVolume, peerEnds: readonly StorageEntry[]): boolean =>
+  suspicion !== undefined || differing !== undefined || peerEnds.some(({ isClient, repair }) => !isClient && repair?.hasMarks === true)
 
 /** An operator accepts the replica as it is. After a dispute, the other replicas need a full copy. */
-export function afterApproval(saved: SavedVolume, { connections }: Resource, approval: Approval, nowMs: number): Change {
+export function afterApproval(
+  saved: SavedVolume,
+  { connections }: Resource,
+  approval: Approval,
+  isDisputed: boolean,
+  nowMs: number,
+): Change {
   const replicas = connections.filter((one) => !isDisklessPeer(one)).map(({ peer }) => peer)
   return {
     // An approval ends with its fences, so one without any must not be stored.
     ...(approval.fences.size > 0 && { approval }),
-    ...(isInDispute(saved) && { suspicion: undefined, differing: undefined, accused: accusedInFull(saved.accused, replicas, nowMs, true) }),
+    ...(isDisputed && { suspicion: undefined, differing: undefined, accused: accusedInFull(saved.accused, replicas, nowMs, true) }),
   }
 }
 
