@@ -39,6 +39,22 @@ test('a writer resumes although one replica got a new disk while it was cut off'
   expect(site.harm([])).toMatchObject({ violations: [], down: 0, killed: 0 })
 })
 
+test.each([
+  ['together', 0],
+  ['one after the other', 40_000],
+])('a writer resumes after the nodes of both its replicas have rebooted %s', async (_, laterMs) => {
+  // Without a witness, the writer's node cannot fence them.
+  const site = await siteOf({ hasWitness: false })
+  for (const target of ['a', 'b1']) site.apply({ kind: 'power-off', target })
+  await site.wait(15_000)
+  site.apply({ kind: 'power-on', target: 'a' })
+  await site.wait(laterMs)
+  site.apply({ kind: 'power-on', target: 'b1' })
+  await site.wait(90_000)
+  expect(site.world.volumes.filter(({ sides }) => sides.some(({ newGeneration }) => newGeneration === 'lost')).length).toBe(0)
+  expect(site.harm([])).toMatchObject({ violations: [], down: 0 })
+})
+
 test('a restarted agent continues the hold', async () => {
   const site = await siteOf()
   cutStorage(site, 'a1', ['b1', 'b2'])

@@ -48,6 +48,7 @@ export function planFactsOf(membership: Membership, saved: SavedVolume, ...leavi
     tried: nobody(),
     ordered: nobody(),
     acked: new Map(),
+    unready: nobody(),
     stalls: new Map(),
     copies: undefined,
     hasFailed: false,

@@ -37,6 +37,7 @@ const repair = fc.record(
     hasMarks: yes,
     hasMissedNothing: yes,
     isPaused: yes,
+    isUnready: yes,
     priority: fc.integer(),
   },
   { requiredKeys: [] },

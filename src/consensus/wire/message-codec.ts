@@ -302,6 +302,7 @@ function writeRepair(out: ByteWriter, { repair = {}, resync }: StorageEntry): vo
       isIncomplete,
       priority !== undefined,
       repair.isPaused === true,
+      repair.isUnready === true,
     ),
   )
   if (priority !== undefined) out.real(priority)
@@ -320,6 +321,7 @@ function readRepair(from: ByteReader): Pick<StorageEntry, 'repair' | 'resync'> {
     ...(flag(6) && { hasMissedNothing: true }),
     ...(flag(8) && { isIncomplete: true }),
     ...(flag(10) && { isPaused: true }),
+    ...(flag(11) && { isUnready: true }),
     ...(flag(9) && { priority: from.real() }),
   }
   if (!flag(7)) return { repair }

@@ -48,6 +48,8 @@ export interface StorageEntry {
     readonly suspicion?: Need | 'copying'
     /** Its disk is Inconsistent. */
     readonly isIncomplete?: true
+    /** Its disk is neither UpToDate nor Outdated, or the volume has not come up since a boot. */
+    readonly isUnready?: true
     /** It suspects the peer's replica. */
     readonly accusation?: Need
     /** An operator has chosen this replica over the peer's, which voids the peer's accusation. */

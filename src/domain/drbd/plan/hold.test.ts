@@ -6,7 +6,7 @@ import { storageEntry } from '../../../../test/support/storage-entry.ts'
 import { remembered } from '../../../../test/support/survivor-views.ts'
 import type { StorageEntry } from '../../../consensus/wire/storage-report.ts'
 import { MAX_HOLD_MS } from '../times.ts'
-import { heldPeers, type HoldFacts, planHold } from './hold.ts'
+import { heldPeers, type HoldFacts, planHold, unreadyReplicas } from './hold.ts'
 
 const cutOff = (own: Parameters<typeof volumeWith>[1] = {}, ends: Readonly<Record<string, End>> = {}) =>
   volumeWith({ a1: AWAY, a2: { ...WRITER, ...AWAY }, ...ends }, own)
@@ -64,5 +64,32 @@ describe.each(['Inconsistent', 'Attaching'] as const)('a replica that is %s', (d
 
   test('admits it once either agent reports that it has a complete replica, or no longer writes', () => {
     expect([held('a1', {}), held('a2', {}), held('a2', { isPeerUpToDate: false, isPrimary: false })]).toEqual([[], [], []])
+  })
+})
+
+describe('a diskless writer that has lost the replicas a1 and b1', () => {
+  const LOST = { peers: ['a1', 'b1'], hasLostAll: true }
+  const keptOut = (a1: readonly StorageEntry[] | undefined, { mirrors = LOST, b1 = AWAY, isMember = true } = {}) => {
+    const reports = { a1, b1: [storageEntry('a2')] }
+    const reportOf = (peer: string) => reports[peer] && { ends: reports[peer], receivedAtMs: 0 }
+    return [...unreadyReplicas(volumeWith({ a1: AWAY, b1 }), mirrors, () => isMember, reportOf)]
+  }
+
+  test.each([
+    ['is silent', undefined],
+    ['does not have the volume up', []],
+    ['reports a disk that DRBD cannot resume from', [storageEntry('a2', { repair: { isUnready: true } })]],
+  ])('keeps a1 out while that %s', (_, ends) => {
+    expect(keptOut(ends)).toEqual(['a1'])
+  })
+
+  test.each([
+    ['it reports a usable disk', keptOut([storageEntry('a2', { isOwnUpToDate: false, repair: {} })])],
+    ['b1 is back', keptOut(undefined, { b1: {} })],
+    ['the writer has not lost all replicas', keptOut(undefined, { mirrors: { ...LOST, hasLostAll: false } })],
+    ['it was the only replica that the writer had', keptOut(undefined, { mirrors: { ...LOST, peers: ['a1'] } })],
+    ['it has no agent', keptOut(undefined, { isMember: false })],
+  ])('admits a1 if %s', (_, peers) => {
+    expect(peers).toEqual([])
   })
 })

@@ -1,17 +1,19 @@
 /**
  * After a short cut, a diskless writer and a complete replica meet first (docs/protocol/suspect-replicas.md, "The hold"). Pure.
  *
- *   this replica is   it keeps out         because otherwise
- *   complete          the other replicas   DRBD outdates it, and raises it as the writer connects, whose first write can then miss it
- *   incomplete        the writer           the writer starts a data generation that no complete replica has, and refuses all of them
+ *   this node is            it keeps out          because otherwise
+ *   a complete replica      the other replicas    DRBD outdates it, and raises it as the writer connects, whose first write can then miss it
+ *   an incomplete replica   the writer            the writer starts a data generation that no complete replica has, and refuses all of them
+ *   the writer              a rebooted replica    the same; that replica's agent may start after DRBD has connected
  */
 import type { StorageEntry } from '../../../consensus/wire/storage-report.ts'
 import type { ShownResource } from '../adapter/show.ts'
 import type { NextStep } from '../commands.ts'
-import { type Connection, hasDisk, isDiskless, isDisklessPeer, type Resource } from '../model.ts'
+import { type Connection, hasDisk, isConnectedUpToDate, isDiskless, isDisklessPeer, type Resource } from '../model.ts'
 import { MAX_HOLD_MS } from '../times.ts'
 import { isFreezing } from '../volume/freeze-mode.ts'
 import type { ReplicaMemory } from '../volume/memory.ts'
+import type { Mirrors } from '../volume/old-generation.ts'
 import type { PeerReport } from '../volume/suspicion.ts'
 
 export interface HoldFacts {
@@ -52,6 +54,28 @@ export function heldPeers({ resource, shown, memory, isVoter, lastFence, reportO
     return endsOf(writer).some((end) => end.isPeerUpToDate || !end.isPrimary) || connections.some(servesIt)
   }
   return namesOf(writers.filter((one) => !isServed(one)))
+}
+
+/**
+ * A writer that has lost all its replicas admits the first one only after that one has reported a disk that DRBD can resume from. A
+ * rebooted disk is Consistent until it has met the other replicas. Only the firewall holds these peers, so the hold ends without a command.
+ * @param isMember a peer without an agent never reports
+ */
+export function unreadyReplicas(
+  { connections }: Resource,
+  mirrors: Mirrors | undefined,
+  isMember: (node: string) => boolean,
+  reportOf: (peer: string) => PeerReport | undefined,
+): ReadonlySet<string> {
+  // The new generation is due only if the writer still had a replica when it lost the first one.
+  if (mirrors?.hasLostAll !== true || mirrors.peers.length < 2 || connections.some(isConnectedUpToDate)) return NOBODY
+  const isUnready = ({ peer }: Connection): boolean => {
+    const [end] = reportOf(peer)?.ends ?? []
+    return end === undefined || end.repair?.isUnready === true
+  }
+  return namesOf(
+    connections.filter((one) => one.connectionState !== 'Connected' && !isDisklessPeer(one) && isMember(one.peer) && isUnready(one)),
+  )
 }
 
 const namesOf = (connections: readonly Connection[]): ReadonlySet<string> => new Set(connections.map(({ peer }) => peer))

@@ -49,10 +49,10 @@ export function nextStep(facts: PlanFacts, snapshot: KnownDrbd, resource: Resour
 
 /** The connections whose traffic is blocked, so that `drbdadm adjust` cannot bring them back. It also holds 200 volumes at once. */
 export function blockedConnections(facts: PlanFacts, membership: Membership, resource: Resource): readonly Connection[] {
-  const held = holdOf(facts, membership, resource)
-  if (held.size + fencedNodes(membership).length + facts.saved.touched.size === 0) return []
+  const [held, { unready }] = [holdOf(facts, membership, resource), facts]
+  if (held.size + unready.size + fencedNodes(membership).length + facts.saved.touched.size === 0) return []
   const view = connectionView(facts, membership, resource)
-  return resource.connections.filter(({ peer }) => held.has(peer) || targetState(view, peer) === 'disconnected')
+  return resource.connections.filter(({ peer }) => held.has(peer) || unready.has(peer) || targetState(view, peer) === 'disconnected')
 }
 
 interface Situation {

@@ -42,6 +42,8 @@ export interface PlanFacts {
   readonly state: State
   readonly saved: SavedVolume
   readonly shown?: ShownResource | undefined
+  /** See `unreadyReplicas`. */
+  readonly unready: ReadonlySet<string>
   readonly stalls: Stalls
   readonly refusals: Refusals
   /** Undefined while repairs are turned off or suspended. */

@@ -17,7 +17,7 @@ export class RaisedAlarms {
     const heardSinceMs = (this.#heardSinceMs = new Map([...living].map((peer) => [peer, before ? (before.get(peer) ?? nowMs) : -Infinity])))
     // After a cut of all paths, heartbeats return sooner than DRBD reconnects.
     const isReconnecting = ({ kind, peer }: Alarm): boolean =>
-      kind === 'path-cut' && nowMs - (heardSinceMs.get(peer) ?? nowMs) < RECONNECT_TIMEOUT_MS
+      (kind === 'path-cut' || kind === 'connection-refused') && nowMs - (heardSinceMs.get(peer) ?? nowMs) < RECONNECT_TIMEOUT_MS
     const holding = new Map(alarms.map((alarm) => [`${alarm.kind} ${alarm.resource} ${alarm.peer}`, alarm]))
     for (const [key, { alarm, isRaised }] of this.#seen) {
       if (holding.has(key)) continue

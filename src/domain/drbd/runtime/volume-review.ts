@@ -26,6 +26,7 @@ import {
 } from '../volume/saved-verdicts.ts'
 import { afterApproval, afterLostWrites, afterReading, isInDispute, mayTrustReplica } from '../volume/saved-volume.ts'
 import { currentReplicas, goodReplicas, type StorageFacts, storageProof } from '../site/storage-proof.ts'
+import { unreadyReplicas } from '../plan/hold.ts'
 import { type PlanFacts, reportOn, verdictOf } from '../plan/views.ts'
 import { readAtMsOf } from '../adapter/snapshot.ts'
 import { takeTurnToCopy } from './copy-turns.ts'
@@ -119,6 +120,8 @@ export class VolumeReview {
       ownPriority: () => this.#options.priorities?.priorityOf(name) ?? 0,
       nowMs,
     })
+    const isMember = (node: string): boolean => now !== undefined && memberOf(now, node as NodeId) !== undefined
+    volume.unready = unreadyReplicas(resource, volume.saved.mirrors, isMember, reportOf)
   }
 
   verdict(volume: UpVolume, membership: Membership): void {
@@ -225,6 +228,7 @@ export class VolumeReview {
       state: state(),
       saved: volume.saved,
       shown: volume.shown,
+      unready: volume.unready,
       stalls: volume.stalls,
       refusals: volume.refusals,
       copies: this.mayRepair() ? { lastCopy: volume.lastCopy(nowMs()), mayCopyInFull } : undefined,

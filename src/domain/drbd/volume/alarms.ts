@@ -10,7 +10,7 @@ export interface Alarm {
    * - `path-cut`: the writer is frozen because it lost a live peer, which is not fenced for that.
    * - `replica-skipped`: a replica is suspect.
    * - `replicas-differ`, `resync-stuck`: see stalls.ts.
-   * - `connection-refused`: see refusals.ts.
+   * - `connection-refused`: see refusals.ts, and `unreadyReplicas` in ../plan/hold.ts.
    */
   readonly kind: 'path-cut' | 'replica-skipped' | 'replicas-differ' | 'resync-stuck' | 'connection-refused'
   readonly resource: string
@@ -32,13 +32,14 @@ interface AlarmedVolume {
   readonly saved: Omit<SavedVolume, 'touched' | 'unlocked' | 'stated'>
   /** The peers whose replica any agent suspects. */
   readonly suspects?: ReadonlyMap<string, unknown>
+  readonly unready?: ReadonlySet<string>
   readonly stalls?: Stalls
   readonly refusals?: Refusals
 }
 
 const RUNBOOK = 'docs/runbook.md#roomfencereplicaskipped'
 
-export function alarmsOf({ resource, saved, suspects, stalls, refusals }: AlarmedVolume, facts: AlarmFacts): readonly Alarm[] {
+export function alarmsOf({ resource, saved, suspects, unready, stalls, refusals }: AlarmedVolume, facts: AlarmFacts): readonly Alarm[] {
   const { name, suspended } = resource
   const isWriter = resource.role === 'Primary'
   const alarms: Alarm[] = []
@@ -50,7 +51,13 @@ export function alarmsOf({ resource, saved, suspects, stalls, refusals }: Alarme
     const isFrozen = suspended.fencing || saved.frozen?.peers.includes(peer) === true
     // A diskless node closes a connection itself if that replica may be stale.
     const isRefused = (connectionState === 'StandAlone' && isDiskless(resource)) || refusals?.has(peer) === true
-    if (isWriter && isFrozen && !isRefused && connectionState !== 'Connected' && !isDisklessPeer(connection) && facts.living.has(peer))
+    if (unready?.has(peer) === true && facts.living.has(peer))
+      raise(
+        'connection-refused',
+        peer,
+        `the writer of ${name} is frozen, and cannot resume from the replica on ${peer} until that has met the other replicas: bring their nodes and LINSTOR satellites back (docs/drbd-repairs.md#a-refused-connection)`,
+      )
+    else if (isWriter && isFrozen && !isRefused && connectionState !== 'Connected' && !isDisklessPeer(connection) && facts.living.has(peer))
       raise(
         'path-cut',
         peer,

@@ -67,7 +67,7 @@ const entriesOf = (resource: Resource, membership: Membership, saved = NEW_VOLUM
 describe('the report of a local replica', () => {
   test('is not empty while DRBD is still starting', () => {
     const notUp = { resource: name, peer: 'b1', isOwnUpToDate: false, isConnected: false, isPeerUpToDate: false, isCutByForce: false }
-    expect(awaitedEntries(name, cut)).toMatchObject([notUp])
+    expect(awaitedEntries(name, cut, undefined)).toMatchObject([notUp])
   })
 
   test('omits freeze mode towards a peer that the local writer does not wait for', () => {

@@ -43,8 +43,10 @@ export const isRemovedFrom = (self: NodeId, ends: readonly StorageEntry[]): bool
   (ends[0]?.verdict?.isCurrent === true && ends.every(({ peer }) => peer !== self))
 
 /** For a volume that LINSTOR has not brought up yet. */
-export const awaitedEntries = (resource: string, { memory }: SavedVolume): readonly StorageEntry[] =>
-  [...(memory?.keys() ?? [])].map((peer) => ({ ...NOT_UP, resource, peer }))
+export function awaitedEntries(resource: string, { memory }: SavedVolume, membership: Membership | undefined): readonly StorageEntry[] {
+  const hasDiskFlags = membership !== undefined && formatOf(membership) >= FORMAT_WITH_DISK_FLAGS
+  return [...(memory?.keys() ?? [])].map((peer) => ({ ...NOT_UP, resource, peer, ...(hasDiskFlags && { repair: { isUnready: true } }) }))
+}
 
 const NOT_UP = {
   isOwnUpToDate: false,
@@ -144,6 +146,7 @@ function repairFields(replica: OwnReplica, peer: string, connection: Connection 
   const repair: StorageEntry['repair'] = {
     ...(saved.suspicion && isSuspicionSaved && { suspicion: saved.suspicion.kind }),
     ...(hasDisk(resource, 'Inconsistent') && { isIncomplete: true }),
+    ...(!isDiskless(resource) && !hasDisk(resource, 'UpToDate') && !hasDisk(resource, 'Outdated') && { isUnready: true }),
     ...(accusation && { accusation: accusation.need }),
     ...((accusation?.isChosen ?? overruled?.includes(peer)) === true && { isChosen: true }),
     ...(isInSync && (markedKib(connection) > 0 || waiting?.isHanging === true) && { hasMarks: true }),

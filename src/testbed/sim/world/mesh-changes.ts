@@ -53,7 +53,7 @@ export function runMeshCommand(mesh: Mesh, side: MeshSide, command: DrbdCommand,
       if (!end || side.disk !== 'UpToDate' || target?.part !== 'replica' || target.disk === 'Diskless') return false
       if (command.kind === 'copy-all') copyAnew(mesh, target.node, nowMs + fullCopyMs)
       else becomeTarget(mesh, target, nowMs + MARKED_COPY_MS)
-      // The target chooses the source of a full copy. DRBD 9.3.3 took the lowest node ID.
+      // The target chooses the source of a full copy: the peer with the fewest marks, or the oldest connection. Here it is the first node.
       if (command.kind === 'copy-all') target.syncSource = Math.min(...resyncSources(mesh, target).map(({ node }) => node))
       return true
     }

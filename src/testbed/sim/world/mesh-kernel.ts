@@ -103,7 +103,7 @@ export function loseEnd(mesh: Mesh, side: MeshSide, end: MeshEnd, events: Pick<M
   if (side.leftOut !== undefined && feedOf(mesh, side) !== undefined) side.leftOut = undefined
   if (!side.isPrimary || !end.isLocked || end.isPeerOutdated) return
   const isOfReplica = meshSideOn(mesh, end.peer)?.part === 'replica'
-  const hasOther = side.ends.some((one) => one.connection === 'Connected' && meshSideOn(mesh, one.peer)?.disk === 'UpToDate')
+  const hasOther = side.ends.some((one) => one.connection === 'Connected' && looksUpToDate(meshSideOn(mesh, one.peer)))
   if (mesh.hasReconnectRaces === true && side.part !== 'replica' && isOfReplica && hasOther) side.newGeneration ??= 'due'
   if (side.isFrozen) return
   side.isFrozen = true
@@ -111,6 +111,9 @@ export function loseEnd(mesh: Mesh, side: MeshSide, end: MeshEnd, events: Pick<M
   side.isFrozenInVain = side.part === 'replica' && side.disk !== 'UpToDate'
   events.frozen(mesh, side)
 }
+
+/** A peer that has lost power shows its last state until its connection times out. */
+const looksUpToDate = (peer: MeshSide | undefined): boolean => peer?.disk === 'UpToDate' || (peer?.disk === 'Consistent' && !peer.isUp)
 
 /** Two replicas of one generation clear their marks when one of them loses the writer. */
 function loseWriter(mesh: Mesh, side: MeshSide): void {
@@ -178,10 +181,10 @@ const isIncomplete = ({ disk }: MeshSide): boolean => disk === 'Inconsistent' ||
 
 const refuses = (writer: MeshSide, replica: MeshSide): boolean => writer.newGeneration === 'lost' && !isIncomplete(replica)
 
-/** The return of a complete replica cancels the new generation, and that of an incomplete one begins it. */
+/** The return of a complete replica cancels the new generation. That of an incomplete or a rebooted one begins it. */
 function meetAsWriter(mesh: Mesh, writer: MeshSide, peer: MeshSide): void {
   if (writer.newGeneration !== 'due' || peer.part !== 'replica') return
-  if (isIncomplete(peer)) beginGeneration(mesh, writer)
+  if (isIncomplete(peer) || peer.disk === 'Consistent') beginGeneration(mesh, writer)
   else writer.newGeneration = undefined
 }
 
