@@ -200,7 +200,7 @@ export class VolumeReview {
   }
 
   isCurrent(volume: UpVolume, membership: Membership): boolean {
-    return verdictOf(this.planFacts(volume), membership, volume.resource).kind === 'current'
+    return (volume.isCurrent ??= verdictOf(this.planFacts(volume), membership, volume.resource).kind === 'current')
   }
 
   /** The volume's part of this node's report. */
