@@ -2,7 +2,8 @@
 import { describe, expect, test } from 'vitest'
 import { rebootAnswer } from '../../src/report/conditions/reboot.ts'
 import { localMs } from '../../src/testbed/sim/node/process.ts'
-import { endTo, type Mesh, type MeshEnd, type MeshSide, meshSideOn, signalOn } from '../../src/testbed/sim/world/mesh.ts'
+import { loseEnd } from '../../src/testbed/sim/world/mesh-kernel.ts'
+import { closeMesh, endTo, hasGap, type Mesh, type MeshEnd, type MeshSide, meshSideOn, signalOn } from '../../src/testbed/sim/world/mesh.ts'
 import type { SimNode } from '../../src/testbed/sim/world/world.ts'
 import { Site } from '../bench/site-life/site.ts'
 
@@ -57,6 +58,42 @@ describe('after a resync that DRBD prepared and never began', () => {
     site.apply({ kind: 'shutdown', target: 'b1', backMs: 300_000 })
     await site.wait(40_000)
     expect([site.writers, site.harm([]).killed]).toEqual([['a2'], 0])
+  })
+})
+
+describe('a replica that DRBD leaves Outdated, although it reaches the diskless writer', () => {
+  const leaveOutdated = (site: Site) => Object.assign(endOf(site, 'a1', 'b1')[1], { disk: 'Outdated', isLeftOutdated: true })
+
+  test('is repaired with the marked blocks', async () => {
+    const site = await siteWithVmOn('a2')
+    const side = leaveOutdated(site)
+    await site.wait(20_000)
+    expect([side.disk, site.suspects, site.world.counts.get('drbd copy-all'), site.harm([]).violations]).toEqual([
+      'UpToDate',
+      [],
+      undefined,
+      [],
+    ])
+  })
+
+  test('becomes suspect if a reconnect makes it UpToDate while its agent is down', async () => {
+    const site = await siteWithVmOn('a2')
+    site.apply({ kind: 'install', target: 'a1', backMs: 2_000 })
+    await site.wait(1_000)
+    const side = leaveOutdated(site)
+    await site.wait(3_000)
+    const [mesh, writer] = endOf(site, 'a2', 'a1')
+    writer.isSuspended = true
+    await site.wait(4_000)
+    for (const [from, to] of [
+      ['a1', 'b1'],
+      ['b1', 'a1'],
+    ] as const)
+      loseEnd(...endOf(site, from, to), { frozen: () => undefined })
+    // The rise itself is no evidence if the writer has closed the volume.
+    closeMesh(mesh, writer.node)
+    await site.wait(30_000)
+    expect([site.world.counts.get('drbd copy-all'), hasGap(side)]).toEqual([1, false])
   })
 })
 

@@ -5,7 +5,7 @@
  *   a replica   the peer's disk rose to UpToDate without a resync, beside a diskless Primary         marks
  *   a replica   DRBD marked a write for the peer, although both were connected and UpToDate          marks
  *   a replica   DRBD sends no writes to the peer, which is connected and Outdated                    marks
- *   a replica   the peer missed writes while it was away, and returned without a resync              a full copy
+ *   a replica   the peer missed writes while away or Outdated, and is UpToDate without a resync      a full copy
  *   a replica   a diskless node accuses the peer; that node may give up the volume at any time       a full copy
  *   a replica   DRBD resynced the peer from this replica, which is suspect                           a full copy
  *   a replica   an operator chose this replica although it was suspect, or differed                  a full copy
@@ -41,7 +41,7 @@ export interface Accusation {
 export interface Accusations {
   /** By peer. */
   readonly accused?: ReadonlyMap<string, Accusation> | undefined
-  /** Peers that have missed writes while they were away, so that a resync must follow their return. */
+  /** Peers that have missed writes while they were away or Outdated, so that a resync must follow their return. */
   readonly awaitingResync?: ReadonlySet<string> | undefined
 }
 
@@ -150,7 +150,7 @@ const isVerifying = ({ volumes }: Connection): boolean => volumes.some(({ replic
 
 /** A frozen Primary marks its own hanging writes, and sends them again. So its marks count only after a takeover. */
 const missesWrites = (connection: Connection, reading: AccusationReading): boolean =>
-  connection.connectionState !== 'Connected' &&
+  (connection.connectionState !== 'Connected' || isSkippedPeer(connection)) &&
   (reading.isTakenOver(connection.peer) || hasWriterWithoutDisk(reading)) &&
   !hasDisk(connection, 'Inconsistent') &&
   hasGainedMarks(connection, reading, true)

@@ -49,9 +49,18 @@ describe('a replica becomes suspect', () => {
     ])
   })
 
-  test('if it is Outdated beside marks, although it reaches the writer', () => {
-    const outdated = (a2: End) => volumeWith({ a1: { outOfSyncKib: 4 }, a2 }, { disk: 'Outdated' })
-    expect([next(undefined, outdated(WRITER)), next(undefined, outdated({ ...WRITER, ...AWAY }))]).toEqual(['marks', undefined])
+  test('if it is Outdated although it reaches the writer, and no resync begins', () => {
+    const outdated = (a1: End, a2: End) => next(undefined, volumeWith({ a1, a2 }, { disk: 'Outdated' }))
+    expect([outdated({}, WRITER), outdated({ replicationState: 'WFBitMapT' }, WRITER), outdated(AWAY, WRITER)]).toEqual([
+      'marks',
+      undefined,
+      undefined,
+    ])
+  })
+
+  test('if it is Outdated beside marks, unless the writer is out of its reach', () => {
+    const outdated = (a2: End) => next(undefined, volumeWith({ a1: { outOfSyncKib: 4 }, a2 }, { disk: 'Outdated' }))
+    expect([outdated({ ...WRITER, peerRole: 'Secondary' }), outdated({ ...WRITER, ...AWAY })]).toEqual(['marks', undefined])
   })
 })
 

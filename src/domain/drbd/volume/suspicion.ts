@@ -11,6 +11,7 @@
  *   state          event                                                                 next state
  *   none           its disk rose to UpToDate as a diskless Primary connected,            marks
  *                  and another replica could serve that Primary
+ *   none           it is Outdated and reaches the writer, and no resync begins          marks
  *   none           it returns from a fence with marks, and no resync follows             marks, or full if they are erased
  *   none           a peer accuses it, and marks cover the fault                          marks
  *   none, marks    a peer accuses it, and marks do not cover the fault                   full
@@ -172,12 +173,21 @@ function accusedOf({ resource, self, reportOf, isChosenOver }: RepairReading): N
   return needs.includes('full') ? 'full' : needs.find((need) => need !== undefined)
 }
 
-/** A handshake race leaves this replica Outdated beside an UpToDate one. One that cannot reach the Primary is Outdated too, but is resynced. */
+/**
+ * A race leaves this replica Outdated beside an UpToDate one, and no resync begins. One that cannot reach the Primary is Outdated too, but
+ * is resynced. The writes of a Primary are marked only on the other replica.
+ */
 function isSkipped(resource: Resource): boolean {
   const { connections } = resource
-  const reachesWriter =
-    connections.every(({ peerRole }) => peerRole === 'Secondary') || connections.some(({ peerRole }) => peerRole === 'Primary')
-  return hasDisk(resource, 'Outdated') && reachesWriter && connections.some((one) => isConnectedUpToDate(one) && markedKib(one) > 0)
+  const hasWriter = connections.some(({ peerRole }) => peerRole === 'Primary')
+  const isAtRest = connections.every(({ volumes }) =>
+    volumes.every(({ replicationState: state }) => state === 'Established' || state === 'Off'),
+  )
+  const hasMarks = connections.some((one) => isConnectedUpToDate(one) && markedKib(one) > 0)
+  const isLeft = hasWriter
+    ? hasMarks || (isAtRest && connections.some(isConnectedUpToDate))
+    : hasMarks && connections.every(({ peerRole }) => peerRole === 'Secondary')
+  return hasDisk(resource, 'Outdated') && isLeft
 }
 
 /** Each writer was frozen for as long as it did not reach this replica. A mark that shows late opens the suspicion again. */

@@ -181,6 +181,7 @@ function becomeTarget(mesh: Mesh, side: MeshSide, untilMs: number): void {
   mesh.changes += 1
   side.disk = 'Inconsistent'
   side.syncedAtMs = untilMs
+  side.isLeftOutdated &&= false
   for (const other of mesh.sides) {
     const end = endTo(other, side.node)
     if (end) end.isSkipped = false

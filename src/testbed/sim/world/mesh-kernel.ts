@@ -142,6 +142,7 @@ function meet(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): void {
   const isOfDisks = a.disk !== 'Diskless' && b.disk !== 'Diskless'
   if (isOfDisks ? !joinDisks(mesh, a, b, events) : !fits(mesh, a, b) || !fits(mesh, b, a)) return
   mesh.changes += 1
+  for (const side of [a, b]) side.isLeftOutdated &&= false
   for (const side of [a, b]) keepGeneration(mesh, side)
   if (!atA.isPeerOutdated) meetAsWriter(mesh, a, b)
   if (!atB.isPeerOutdated) meetAsWriter(mesh, b, a)
@@ -349,6 +350,7 @@ function changeDisk(mesh: Mesh, side: MeshSide, events: MeshEvents): void {
     }
     if ((hadNewest || !side.isGapHidden) && !mesh.sides.some(({ head }) => contains(head, mesh.acknowledged))) events.lost(mesh, side)
   }
+  if (side.isLeftOutdated === true) return
   const isWeak = isOutOfReach(mesh, side)
   if ((side.disk === 'Consistent' || side.disk === 'Outdated') && !isWeak && isNewestOfAll(mesh, side)) side.disk = 'UpToDate'
   if ((side.disk === 'UpToDate' || side.disk === 'Consistent') && isWeak) side.disk = 'Outdated'

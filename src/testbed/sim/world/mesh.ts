@@ -96,6 +96,8 @@ export interface MeshSide {
   resyncsFrom?: number | undefined
   /** It has become UpToDate before the writer knew, so the next write misses it. */
   missesNextWrite?: boolean
+  /** Seen on DRBD 9.3.3: its resync has ended as Outdated, and it gets no writes until a copy or a reconnect. */
+  isLeftOutdated?: boolean
   /** The source of a full copy. If the resync is interrupted, it continues from any other. */
   syncSource?: number | undefined
   /** On a diskless writer. `due`: it lost a replica while it had another. `lost`: it has begun one that no complete replica has. */
@@ -374,7 +376,8 @@ export function writeToMesh(mesh: Mesh, node: number, { passes, isLostFor, nowMs
       side.isHanging = true
       return false
     }
-    if (peer.disk === 'UpToDate') (end.isSkipped || peer.missesNextWrite === true ? skipped : mirrors).push(peer)
+    if (peer.isLeftOutdated === true) skipped.push(peer)
+    else if (peer.disk === 'UpToDate') (end.isSkipped || peer.missesNextWrite === true ? skipped : mirrors).push(peer)
   }
   // It is sent to some replica.
   if (mirrors.length === 0 && side.disk !== 'UpToDate') mirrors = skipped.filter((one) => one.missesNextWrite === true).slice(0, 1)
