@@ -1,5 +1,7 @@
 /** What an operator does for a site that does not recover by itself. Unlike the judge, an operator hears the agents' alarms. */
+import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { readStatus } from '../../../src/app/agent/requests/client.ts'
 import { UNFENCE_ANNOTATION } from '../../../src/domain/failover/fence/names.ts'
 import type { AgentStatus } from '../../../src/testbed/demo/run/progress.ts'
@@ -11,6 +13,7 @@ import { missingWrites } from './judge.ts'
 import type { NodeName, Volume } from './layout.ts'
 import type { Site } from './site.ts'
 
+const RESTART_MS = 10_000
 const ABOUT_DATA = new Set(['replica-skipped', 'replicas-differ'])
 
 /** The volumes of which an agent says that a replica may be stale. */
@@ -42,14 +45,33 @@ export function unfence({ store }: Site, name: string): void {
   amend(store, 'nodes', { name }, ({ metadata }) => void (metadata.annotations = { ...metadata.annotations, [UNFENCE_ANNOTATION]: 'true' }))
 }
 
-export const restartVm = ({ store }: Site, { name }: Volume): void => void store.remove('virtualmachineinstances', DEMO_NAMESPACE, name)
+/** Kills a VM that does not write, because the demotion of its volume would acknowledge its frozen writes. */
+export async function restartVm(site: Site, volume: Volume): Promise<void> {
+  const { guests, history, store, signal } = site
+  const last = history.of(volume.name).at(-1)
+  const pid = Number(last?.instance.split('/')[1])
+  // A power loss ends a VM without a record.
+  if (last !== undefined && (await readFile(`/proc/${pid}/cmdline`, 'utf8').catch(() => '')).includes(`"${volume.name}"`)) {
+    process.kill(pid, 'SIGKILL')
+    await guests.shell(last.node as NodeName, `drbdsetup secondary --force ${volume.name}`, signal).catch(() => undefined)
+  }
+  store.remove('virtualmachineinstances', DEMO_NAMESPACE, volume.name)
+  // A command of LINSTOR would undo those that follow.
+  await sleep(stretched(RESTART_MS), undefined, { signal })
+}
 
-export async function reconnect({ guests, linstor, signal }: Site, volume: Volume): Promise<void> {
+/** Follows "A refused connection" and "No current replica is left" in docs/drbd-repairs.md. */
+export async function reconnect(site: Site, volume: Volume, isWriting: boolean): Promise<void> {
+  const { guests, linstor, signal } = site
   const { name, replicas } = volume
+  const onNode = async (node: NodeName, script: string) => guests.shell(node, script, signal).catch(() => undefined)
+  const disks = await Promise.all(replicas.map(async (node) => onNode(node, `drbdsetup dstate ${volume.minor}`)))
+  const kept = disks.some((disk) => disk?.startsWith('UpToDate')) ? undefined : replicas.find((node) => isComplete(site, volume, node))
   for (const node of linstor.nodesOf(volume)) {
     // A diskless resource can keep a data generation that no replica has.
-    const reset = replicas.includes(node) ? '' : `drbdsetup secondary --force ${name}; sleep 1; drbdsetup down ${name} ||`
-    await guests.shell(node, `${reset} drbdadm -c /run/${name}.res disconnect --force ${name}`, signal).catch(() => undefined)
+    const reset = replicas.includes(node) || isWriting ? '' : `drbdsetup down ${name} ||`
+    await onNode(node, `${reset} drbdadm -c /run/${name}.res disconnect --force ${name}`)
   }
+  if (kept !== undefined) await onNode(kept, `drbdsetup primary --force ${name}; drbdsetup secondary ${name}`)
   for (const node of linstor.nodesOf(volume)) linstor.adjust(node, [volume])
 }

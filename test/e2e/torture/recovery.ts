@@ -129,8 +129,8 @@ async function intervene(site: Site, { volume: name, kind }: Failure): Promise<v
   const volume = VOLUMES.find((one) => one.name === name)
   if (volume === undefined) return unfence(site, name)
   if (kind === 'lasting alarm') return chooseReplica(site, volume)
-  if (!isWriting(site, volume)) restartVm(site, volume)
-  return reconnect(site, volume)
+  if (!isWriting(site, volume)) await restartVm(site, volume)
+  return reconnect(site, volume, isWriting(site, volume))
 }
 
 export interface Verdict {
