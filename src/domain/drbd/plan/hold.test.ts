@@ -67,29 +67,37 @@ describe.each(['Inconsistent', 'Attaching'] as const)('a replica that is %s', (d
   })
 })
 
-describe('a diskless writer that has lost the replicas a1 and b1', () => {
-  const LOST = { peers: ['a1', 'b1'], hasLostAll: true }
-  const keptOut = (a1: readonly StorageEntry[] | undefined, { mirrors = LOST, b1 = AWAY, isMember = true } = {}) => {
-    const reports = { a1, b1: [storageEntry('a2')] }
+describe('a diskless writer that has lost the replica a1 after 20 s', () => {
+  const says = (end: Partial<StorageEntry>) => [storageEntry('a2', end)]
+  const CONSISTENT = says({ repair: { isUnready: true } })
+  const INCOMPLETE = says({ repair: { isUnready: true, isIncomplete: true } })
+  const DETACHED = says({ repair: { isUnready: true }, isDetached: true })
+  const keptOut = (a1: readonly StorageEntry[] | undefined, { peers = ['a1', 'b1'], b1 = {}, fencing = true, heardAtMs = 19_000 } = {}) => {
+    const reports = { a1, b1: says({}) }
     const reportOf = (peer: string) => reports[peer] && { ends: reports[peer], receivedAtMs: 0 }
-    return [...unreadyReplicas(volumeWith({ a1: AWAY, b1 }), mirrors, () => isMember, reportOf)]
+    const resource = volumeWith({ a1: AWAY, b1 })
+    const saved = { mirrors: { peers, hasLostAll: false }, memory: remembered(['a1'], { lostAtMs: 20_000 }) }
+    return [...unreadyReplicas({ ...resource, suspended: { ...resource.suspended, fencing } }, saved, reportOf, () => heardAtMs)]
   }
 
   test.each([
-    ['is silent', undefined],
-    ['does not have the volume up', []],
-    ['reports a disk that DRBD cannot resume from', [storageEntry('a2', { repair: { isUnready: true } })]],
-  ])('keeps a1 out while that %s', (_, ends) => {
-    expect(keptOut(ends)).toEqual(['a1'])
+    ['has been silent since', keptOut(undefined)],
+    ['does not have the volume up', keptOut([])],
+    ['is Consistent', keptOut(CONSISTENT)],
+    ['is Inconsistent, and b1 is lost too', keptOut(INCOMPLETE, { b1: AWAY })],
+    ['has no disk, and b1 is lost too', keptOut(DETACHED, { b1: AWAY })],
+  ])('keeps it out while it %s', (_, peers) => {
+    expect(peers).toEqual(['a1'])
   })
 
   test.each([
-    ['it reports a usable disk', keptOut([storageEntry('a2', { isOwnUpToDate: false, repair: {} })])],
-    ['b1 is back', keptOut(undefined, { b1: {} })],
-    ['the writer has not lost all replicas', keptOut(undefined, { mirrors: { ...LOST, hasLostAll: false } })],
-    ['it was the only replica that the writer had', keptOut(undefined, { mirrors: { ...LOST, peers: ['a1'] } })],
-    ['it has no agent', keptOut(undefined, { isMember: false })],
-  ])('admits a1 if %s', (_, peers) => {
+    ['it reports a usable disk', keptOut(says({ isOwnUpToDate: false, repair: {} }))],
+    ['it is Inconsistent, and b1 is connected', keptOut(INCOMPLETE)],
+    ['it has no disk, and b1 is connected', keptOut(DETACHED)],
+    ['its agent was already silent', keptOut(undefined, { heardAtMs: 9_000 })],
+    ['the writer has resumed', keptOut(CONSISTENT, { fencing: false })],
+    ['the writer had no other replica', keptOut(CONSISTENT, { peers: ['a1'] })],
+  ])('admits it if %s', (_, peers) => {
     expect(peers).toEqual([])
   })
 })

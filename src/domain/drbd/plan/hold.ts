@@ -10,10 +10,11 @@ import type { StorageEntry } from '../../../consensus/wire/storage-report.ts'
 import type { ShownResource } from '../adapter/show.ts'
 import type { NextStep } from '../commands.ts'
 import { type Connection, hasDisk, isConnectedUpToDate, isDiskless, isDisklessPeer, type Resource } from '../model.ts'
-import { MAX_HOLD_MS } from '../times.ts'
+import { MAX_HOLD_MS, REPORT_AGE_MS } from '../times.ts'
 import { isFreezing } from '../volume/freeze-mode.ts'
 import type { ReplicaMemory } from '../volume/memory.ts'
-import type { Mirrors } from '../volume/old-generation.ts'
+import { isWriting } from '../volume/old-generation.ts'
+import type { SavedVolume } from '../volume/saved-volume.ts'
 import type { PeerReport } from '../volume/suspicion.ts'
 
 export interface HoldFacts {
@@ -57,25 +58,30 @@ export function heldPeers({ resource, shown, memory, isVoter, lastFence, reportO
 }
 
 /**
- * A writer that has lost all its replicas admits the first one only after that one has reported a disk that DRBD can resume from. A
- * rebooted disk is Consistent until it has met the other replicas. Only the firewall holds these peers, so the hold ends without a command.
- * @param isMember a peer without an agent never reports
+ * The replicas that a frozen diskless writer keeps out, because DRBD would start the writer's next data generation when they connect, and
+ * finish that only after a timeout. If no complete replica is connected then, none has that generation. A rebooted disk is Consistent until
+ * it has met another replica. Only the firewall holds these peers, so the hold ends without a command.
+ * @param lastReportAtMs of that peer, however old
  */
 export function unreadyReplicas(
-  { connections }: Resource,
-  mirrors: Mirrors | undefined,
-  isMember: (node: string) => boolean,
+  resource: Resource,
+  { mirrors, memory }: Pick<SavedVolume, 'mirrors' | 'memory'>,
   reportOf: (peer: string) => PeerReport | undefined,
+  lastReportAtMs: (peer: string) => number,
 ): ReadonlySet<string> {
-  // The new generation is due only if the writer still had a replica when it lost the first one.
-  if (mirrors?.hasLostAll !== true || mirrors.peers.length < 2 || connections.some(isConnectedUpToDate)) return NOBODY
+  // A generation is due only if the writer still had a replica when it lost one.
+  if (mirrors === undefined || mirrors.peers.length < 2 || isWriting(resource)) return NOBODY
+  const hasData = resource.connections.some(isConnectedUpToDate)
   const isUnready = ({ peer }: Connection): boolean => {
-    const [end] = reportOf(peer)?.ends ?? []
-    return end === undefined || end.repair?.isUnready === true
+    const report = reportOf(peer)
+    // An agent that was silent before the connection was lost says nothing about its node.
+    if (report === undefined) return lastReportAtMs(peer) > (memory?.get(peer)?.lostAtMs ?? Infinity) - REPORT_AGE_MS
+    const [end] = report.ends
+    // Such a replica becomes ready only after it has reached the writer.
+    const isIncomplete = end?.repair?.isIncomplete === true || end?.isDetached === true
+    return end === undefined || (end.repair?.isUnready === true && !(isIncomplete && hasData))
   }
-  return namesOf(
-    connections.filter((one) => one.connectionState !== 'Connected' && !isDisklessPeer(one) && isMember(one.peer) && isUnready(one)),
-  )
+  return namesOf(resource.connections.filter((one) => one.connectionState !== 'Connected' && !isDisklessPeer(one) && isUnready(one)))
 }
 
 const namesOf = (connections: readonly Connection[]): ReadonlySet<string> => new Set(connections.map(({ peer }) => peer))

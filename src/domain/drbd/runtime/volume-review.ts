@@ -120,8 +120,8 @@ export class VolumeReview {
       ownPriority: () => this.#options.priorities?.priorityOf(name) ?? 0,
       nowMs,
     })
-    const isMember = (node: string): boolean => now !== undefined && memberOf(now, node as NodeId) !== undefined
-    volume.unready = unreadyReplicas(resource, volume.saved.mirrors, isMember, reportOf)
+    const lastReportAtMs = (peer: string): number => peers.last.get(peer as NodeId)?.receivedAtMs ?? -Infinity
+    volume.unready = unreadyReplicas(resource, volume.saved, reportOf, lastReportAtMs)
   }
 
   verdict(volume: UpVolume, membership: Membership): void {
