@@ -163,10 +163,7 @@ export class VolumeReview {
     const { name, resource } = volume
     const reportOf = (peer: string) => entriesFor(peers.of(peer as NodeId, now, nowMs()), name)
     const detached = detachedPeers({ resource, membership: now, reportOf })
-    const isDisputed = isInDispute(
-      volume.saved,
-      resource.connections.flatMap(({ peer }) => reportOf(peer)),
-    )
+    const isDisputed = isInDispute(volume.saved, resource, reportOf)
     const answer = approve(resource, volume.saved.memory, now, by, detached.size > 0 || isDisputed)
     if (!answer.isApproved) return { isAccepted: false, reason: answer.reason }
     volumes.change(volume, afterApproval(volume.saved, resource, answer.approval, isDisputed, nowMs()))

@@ -55,7 +55,7 @@ export function alarmsOf({ resource, saved, suspects, unready, stalls, refusals 
       raise(
         'connection-refused',
         peer,
-        `the writer of ${name} is frozen, and cannot resume from the replica on ${peer} until that has met the other replicas: bring their nodes and LINSTOR satellites back (docs/drbd-repairs.md#a-refused-connection)`,
+        `the writer of ${name} is frozen, and cannot resume from the replica on ${peer} until that has met another replica: bring that one back, or reset the writer if it is gone for good (docs/drbd-repairs.md#a-refused-connection)`,
       )
     else if (isWriter && isFrozen && !isRefused && connectionState !== 'Connected' && !isDisklessPeer(connection) && facts.living.has(peer))
       raise(

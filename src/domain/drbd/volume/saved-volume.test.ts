@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest'
+import { storageEntry } from '../../../../test/support/storage-entry.ts'
 import { rebooted, restarted } from '../../../../test/support/drbd-node.ts'
 import { agent } from '../../../../test/support/protocol-states.ts'
 import { AWAY, type End, volumeWith, WRITER } from '../../../../test/support/repair-readings.ts'
@@ -69,5 +70,14 @@ test('a node that consents to its fence does not trust its replicas, although it
 
 test('a replica is in dispute while it is suspect or differs from another', () => {
   const changes = [{}, { suspicion: { kind: 'full' } }, { differing: new Set(['b1']) }]
-  expect(changes.map((change) => isInDispute({ ...NEW_VOLUME, ...change } as SavedVolume, []))).toEqual([false, true, true])
+  const disputes = changes.map((change) => isInDispute({ ...NEW_VOLUME, ...change } as SavedVolume, volumeWith({ b1: {} }), () => []))
+  expect(disputes).toEqual([false, true, true])
+})
+
+test('the marks of a peer dispute a replica only if the two are in sync, and that peer is Secondary', () => {
+  const disputes = (resource: Resource, isPrimary = false) =>
+    isInDispute(NEW_VOLUME, resource, () => [storageEntry('b2', { isPrimary, repair: { hasMarks: true } })])
+  const inSync = volumeWith({ b1: {} })
+  const others = [disputes(inSync, true), disputes(volumeWith({ b1: AWAY })), disputes(volumeWith({ b1: {} }, { disk: 'Outdated' }))]
+  expect([disputes(inSync), others]).toEqual([true, [false, false, false]])
 })

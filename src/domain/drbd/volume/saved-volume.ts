@@ -5,7 +5,7 @@ import type { State } from '../../../consensus/protocol/state.ts'
 import type { DrbdCommand } from '../commands.ts'
 import type { FrozenWriter } from './frozen-writers.ts'
 import { distrust, isTrusted, type ReplicaMemory } from './memory.ts'
-import { isConsistent, isDetached, isDisklessPeer, type Resource } from '../model.ts'
+import { type Connection, hasDisk, isConnectedUpToDate, isConsistent, isDetached, isDisklessPeer, type Resource } from '../model.ts'
 import { type Accusations, accusedInFull } from './accusations.ts'
 import type { Mirrors } from './old-generation.ts'
 import type { Suspicion } from './suspicion.ts'
@@ -157,12 +157,18 @@ export function afterReading(
   return ended.length === 0 ? undefined : { touched: withoutPeers(touched, ended), unlocked: withoutPeers(unlocked, ended) }
 }
 
-/**
- * Nothing shows which replica has every write. DRBD may hold the marks of a difference on another node only.
- * @param peerEnds the reports of the other nodes on this volume
- */
-export const isInDispute = ({ suspicion, differing }: SavedVolume, peerEnds: readonly StorageEntry[]): boolean =>
-  suspicion !== undefined || differing !== undefined || peerEnds.some(({ isClient, repair }) => !isClient && repair?.hasMarks === true)
+/** Nothing shows which replica has every write. DRBD may hold the marks of a difference only on a peer that is in sync with this replica. */
+export function isInDispute(
+  { suspicion, differing }: SavedVolume,
+  resource: Resource,
+  reportOf: (peer: string) => readonly StorageEntry[],
+): boolean {
+  // A Primary also reports a write that hangs.
+  const hasMarks = ({ peer }: Connection): boolean =>
+    reportOf(peer).some(({ isPrimary, repair }) => !isPrimary && repair?.hasMarks === true)
+  const isMarkedOnPeer = hasDisk(resource, 'UpToDate') && resource.connections.filter(isConnectedUpToDate).some(hasMarks)
+  return suspicion !== undefined || differing !== undefined || isMarkedOnPeer
+}
 
 /** An operator accepts the replica as it is. After a dispute, the other replicas need a full copy. */
 export function afterApproval(
