@@ -174,6 +174,7 @@ spec:
                       priority: { type: number }
                       runStrategy: { type: string, description: At the time of the fence. }
                       phaseBefore: { type: string, description: At the time of the fence. Terminating if the instance was already being deleted. }
+                      endedAt: { type: string, description: "When the pod of a VM ended, if that was before it was recorded." }
                       state:
                         type: string
                         enum: [ waiting, held, skipped, ordered, running, stopped, failed, cleared, moved ]

@@ -54,6 +54,7 @@ export function podView(object: unknown, share: Share = (part) => part) {
     volumes: share<readonly PodVolume[]>(volumes),
     requests: { cpuMilli: wholeAmount('cpu', requestedAmount(object, 'cpu')), memoryBytes: requestedAmount(object, 'memory') },
     ...(wasKilled(object) && { wasKilled: true }),
+    ...endOf(object),
     ...(wasShutDown(object) && { wasShutDown: true }),
     ...(hasDevices(object) && { hasDevices: true }),
     // It belongs to a Job, can run on this node only, and has no shared volume. No second copy can start elsewhere.
@@ -100,6 +101,15 @@ export const mayServeStorage = ({ hasDevices: isWithDevices, isNodeJob, owner, a
 /** The kubelet ended it because its node was shutting down. */
 const wasShutDown = (object: unknown): boolean =>
   [at(object, 'status'), ...listAt(object, 'status', 'conditions')].some((one) => textAt(one, 'message').includes('imminent node shutdown'))
+
+/** When the last container of a finished pod ended, if the kubelet knows it. */
+function endOf(object: unknown): { readonly endedAt?: string } {
+  if (!['Failed', 'Succeeded'].includes(textAt(object, 'status', 'phase'))) return {}
+  const ends = listAt(object, 'status', 'containerStatuses').map((status) => textAt(status, 'state', 'terminated', 'finishedAt'))
+  // A runtime that has lost the time reports none, or that of 1970.
+  const endedAt = ends.every((end) => Date.parse(end) > 0) ? ends.sort().at(-1) : undefined
+  return endedAt === undefined ? {} : { endedAt }
+}
 
 /** A container exited with code 137 and was not OOM-killed, as after containment. */
 const wasKilled = (object: unknown): boolean =>

@@ -68,6 +68,7 @@ const vmRecord = z.object({
   priority: z.number(),
   runStrategy: about('At the time of the fence.', text),
   phaseBefore: about('At the time of the fence. Terminating if the instance was already being deleted.', text),
+  endedAt: z.optional(about('When the pod of a VM ended, if that was before it was recorded.', text)),
   state: required(z.enum(['waiting', 'held', 'skipped', 'ordered', 'running', 'stopped', 'failed', 'cleared', 'moved'])),
   proof: oneOf<Proof['kind'] | ''>(),
   reason: text,

@@ -12,6 +12,7 @@ const MERGE_RULES: Readonly<Record<keyof VmRecord, 'stored' | 'settled' | 'set'>
   priority: 'stored',
   runStrategy: 'stored',
   phaseBefore: 'stored',
+  endedAt: 'stored',
   set: 'stored',
   state: 'settled',
   reason: 'settled',

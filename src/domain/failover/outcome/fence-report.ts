@@ -1,5 +1,5 @@
 /** Attributes to a fence what agents saw around it, and what its executor does not record. Pure. */
-import type { EarlyVm, Fence, OperatorAction, Stall } from '../fence/fence.ts'
+import type { EarlyVm, Fence, OperatorAction, Stall, VmRecord } from '../fence/fence.ts'
 import { fullName } from '../fence/names.ts'
 
 /** A node that stops in order ends its VMs first, and asks for its fence afterwards. */
@@ -13,6 +13,10 @@ export const MAX_ACTIONS = 20
 export const isPlanned = ({ spec }: Fence): boolean => spec.nodes.every((node) => spec.consented?.includes(node))
 
 export const lastSeenAtOf = ({ spec, createdAt }: Fence, node: string): string => spec.evidence?.lastSeenAt?.[node] ?? createdAt
+
+/** Whether the VM had been off for so long that the loss of its node cannot be the cause. */
+export const wasOffBefore = ({ spec }: Fence, { node, endedAt = '' }: VmRecord): boolean =>
+  Date.parse(endedAt) < Date.parse(spec.evidence?.lastSeenAt?.[node] ?? '') - ORDERLY_STOP_MS
 
 const startMsOf = (fence: Fence): number => Math.min(...fence.spec.nodes.map((node) => Date.parse(lastSeenAtOf(fence, node))))
 

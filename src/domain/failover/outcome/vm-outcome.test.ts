@@ -99,3 +99,22 @@ test('of 5,000 VMs, those that need attention are listed first, and all are coun
   const { vms, counts } = lossesOf([{ fence, outcomes: vmOutcomes({ fence, nowMs: Date.parse(at(700)) }) }])
   expect([vms.length, vms[0]?.name, counts]).toEqual([MAX_LISTED_VMS, 'vm-4999', { down: 1, starting: 0, off: 0, running: 4_999 }])
 })
+
+test('the result of a drill does not change if a VM stops before the room has returned', () => {
+  const drill = { kind: 'consent', by: 'ada', result: 'PASSED', failures: [] } as const
+  const fence = { ...finished, status: { ...finished.status, drill } }
+  expect(follow([20, { fence: finished, live: running }], [60, { fence, live: failed }])).toMatchObject({
+    state: 'running',
+    downSeconds: 14,
+  })
+  const survivors = [{ namespace: 'shop', name: 'db', node: 'a1', stoppedAtMs: Date.parse(at(60)) }]
+  const empty = { ...fence, status: { ...fence.status, workloads: [] } }
+  expect(follow([500, { fence: empty, live: failed, survivors }])).toBeUndefined()
+})
+
+test('a VM that was off long before the loss is listed only if its start fails, and a recent stop counts from its own time', () => {
+  const endedAt = (second: number, live = running) => follow([500, { fence: lostFence([{ state: 'ordered', endedAt: at(second) }]), live }])
+  expect(endedAt(-300)).toBeUndefined()
+  expect(endedAt(-300, pending)).toMatchObject({ state: 'down', lastSeenAt: at(-300) })
+  expect([endedAt(-30)?.downSeconds, endedAt(2)?.downSeconds]).toEqual([44, 14])
+})

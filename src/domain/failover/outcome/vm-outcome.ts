@@ -4,7 +4,7 @@ import { type EarlyVm, FATES, type Fence, type RecordedOutcome, type VmRecord, t
 import { compareText, fenceId, fullName } from '../fence/names.ts'
 import { newRecord } from '../plan/record.ts'
 import { awaitsVolumes, type Fate, ioErrorOf, judgeVm, OVERDUE_MS, recordedFate } from '../plan/vm.ts'
-import { lastSeenAtOf } from './fence-report.ts'
+import { lastSeenAtOf, wasOffBefore } from './fence-report.ts'
 
 /** Times are RFC 3339, and absent until they have happened. */
 export interface VmOutcome extends Omit<RecordedOutcome, 'state'>, Pick<VmRecord, 'namespace' | 'name' | 'node'> {
@@ -77,14 +77,25 @@ export function vmOutcomes(input: OutcomeInput): readonly VmOutcome[] {
   const early = [...stopped].flatMap(([name, vm]) => (names.has(name) ? [] : [earlyRecord(vm)]))
   const records = [...listed, ...early]
   const lastOrderMs = records.reduce((latest, record) => Math.max(latest, Date.parse(orderedAtOf(record) ?? '') || 0), 0)
-  const lastSeenAt = (record: VmRecord): string => stopped.get(fullName(record))?.at ?? lastSeenAtOf(input.fence, record.node)
+  const lastSeenAt = (record: VmRecord): string => stopped.get(fullName(record))?.at ?? lastSignOf(record, input.fence)
   const runningAt = (record: VmRecord) => (input.before?.get(fullName(record)) ?? record.outcome)?.runningAt ?? ''
   const progressMs = records.reduce((latest, record) => Math.max(latest, Date.parse(runningAt(record)) || 0), input.attachedAtMs ?? 0)
-  return [
-    ...records.map((record) => outcomeOf(record, input, { lastOrderMs, progressMs }, lastSeenAt(record))),
-    ...downSurvivors(records, input),
-  ]
+  const outcomes = records.flatMap((record) => {
+    const outcome = outcomeOf(record, input, { lastOrderMs, progressMs }, lastSeenAt(record))
+    // The failover may start a VM that was off already. That is no downtime of this incident, unless the start needs an operator.
+    return wasOffBefore(input.fence, record) && outcome.state !== 'down' ? [] : [outcome]
+  })
+  return [...outcomes, ...downSurvivors(records, input)]
 }
+
+/** The kubelet's times are cut to whole seconds. */
+function lastSignOf({ node, endedAt = '' }: VmRecord, fence: Fence): string {
+  const ofNode = lastSeenAtOf(fence, node)
+  return Date.parse(endedAt) + 1_000 < Date.parse(ofNode) ? new Date(endedAt).toISOString() : ofNode
+}
+
+/** A drill ends with its result, and any other incident with the un-fence. */
+const isOver = ({ status }: Fence): boolean => status.phase === 'Unfenced' || status.drill?.result !== undefined
 
 const EARLY = 'it stopped before the fence, and KubeVirt restarts it'
 
@@ -145,9 +156,9 @@ function outcomeOf(record: VmRecord, input: OutcomeInput, { lastOrderMs, progres
 const laterOf = (time: string, other: string | undefined): string =>
   other !== undefined && Date.parse(other) > Date.parse(time) ? other : time
 
-/** After the un-fence, a VM that has returned or was switched off is history: its later life is not an effect of this loss. */
+/** After the incident, a VM that has returned or was switched off is history: its later life is not an effect of this loss. */
 function closedAs(record: VmRecord, known: Judgement | undefined, { fence, live }: OutcomeInput): Judgement | undefined {
-  if (fence.status.phase !== 'Unfenced' && live !== undefined) return undefined
+  if (!isOver(fence) && live !== undefined) return undefined
   if (known) return known.state === 'running' || known.state === 'off' ? known : undefined
   return record.state === 'running' || record.state === 'stopped' ? judgementOf(recordedFate(record)) : undefined
 }
@@ -189,7 +200,7 @@ function downSurvivors(records: readonly VmRecord[], input: OutcomeInput): reado
   const paused = [...(live?.instances.values() ?? [])].filter((vmi) => ioErrorOf(vmi) !== undefined).map(survivorOf)
   return [...survivors.filter(({ stoppedAtMs }) => stoppedAtMs !== undefined), ...paused].flatMap(({ stoppedAtMs, ...vm }) => {
     const key = fullName(vm)
-    if (!live || listed.has(key) || (fence.status.phase === 'Unfenced' && before?.has(key) !== true)) return []
+    if (!live || listed.has(key) || (isOver(fence) && before?.has(key) !== true)) return []
     const lastSeenAt = new Date(stoppedAtMs ?? before?.get(key)?.lastSeenAt ?? nowMs).toISOString()
     const downMs = nowMs - Date.parse(lastSeenAt)
     const kind = live.vms.has(key) ? 'VirtualMachine' : 'VirtualMachineInstance'

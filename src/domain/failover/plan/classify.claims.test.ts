@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import { exampleInput, notReadyNodes } from '../../../../test/support/failover-examples.ts'
+import { at, instanceOf, liveOf, lostFence } from '../../../../test/support/lost-vms.ts'
 import { fencing, first } from '../../../../test/support/protocol-states.ts'
 import { storageEntry } from '../../../../test/support/storage-entry.ts'
 import {
@@ -19,6 +20,7 @@ import { persistentVolumeView, volumeAttachmentView } from '../../../lib/kuberne
 import { gateOf } from '../../proofs/proofs.ts'
 import { fullName } from '../fence/names.ts'
 import type { ProofAnswer } from '../fence/proofs.ts'
+import { vmOutcomes } from '../outcome/vm-outcome.ts'
 import { planFailover } from './plan.ts'
 
 const unproved: ProofAnswer = { isProved: false, reason: 'no watchdog' }
@@ -26,10 +28,10 @@ const off: ProofAnswer = { isProved: true, proof: { kind: 'power' } }
 const NFS = { csi: { driver: 'nfs.csi.k8s.io', volumeHandle: 'iso' } }
 
 /** Room b is fenced, and a1 has taken over the DRBD resource `db`. */
-function planOf(objects: readonly Manifest[], ofNode = unproved, reports?: Parameters<typeof storageFactsOf>[2]) {
+function fullPlanOf(objects: readonly Manifest[], ofNode = unproved, reports?: Parameters<typeof storageFactsOf>[2]) {
   const all = <View>(kind: string, view: (object: unknown) => View) => objects.filter((one) => one.kind === kind).map((one) => view(one))
   const facts = storageFactsOf(fencing(first, 'b1', 'b2'), [storageEntry('b1', { resource: 'db', isUnlocked: true })], reports)
-  const { verdicts, stages } = planFailover(
+  return planFailover(
     exampleInput({
       proofs: {
         node: () => ofNode,
@@ -46,6 +48,10 @@ function planOf(objects: readonly Manifest[], ofNode = unproved, reports?: Param
       },
     }),
   )
+}
+
+function planOf(...site: Parameters<typeof fullPlanOf>) {
+  const { verdicts, stages } = fullPlanOf(...site)
   const isOutOfService = stages.some(({ steps }) => steps.some(({ key }) => key === 'taint b1 node.kubernetes.io/out-of-service'))
   return { vm: verdicts.find(({ pod }) => pod.name === 'launcher-db')?.kind, isOutOfService }
 }
@@ -97,6 +103,21 @@ describe('a LINSTOR volume that no survivor has', () => {
 
   test('needs neither a proof nor data if only its lost node can reach it', () => {
     expect(planOf(siteWith('b1'))).toEqual({ vm: 'ready', isOutOfService: true })
+  })
+
+  test('lets its VM be reported as down, with the reason of the scheduler', () => {
+    const site = siteWith('b1')
+    const records = fullPlanOf(site).status.workloads.map((record) => ({ ...record, at: at(10) }))
+    const message = '2 node(s) had volume node affinity conflict'
+    const conditions = [{ type: 'PodScheduled', status: 'False', reason: 'Unschedulable', message }]
+    const next = {
+      ...instanceOf({ phase: 'Scheduling', nodeName: '', conditions }),
+      metadata: { namespace: 'vms', name: 'db', uid: 'new' },
+    }
+    const live = liveOf(...site.flatMap((one) => (one.kind === 'VirtualMachine' ? [{ ...one, kind: 'VirtualMachine' }] : [])), next)
+    expect(vmOutcomes({ fence: lostFence(records, 'Acting'), live, nowMs: Date.parse(at(25)) })).toMatchObject([
+      { name: 'db', state: 'down', reason: { code: 'Unschedulable', message: expect.stringContaining(message) } },
+    ])
   })
 
   test.each<readonly [string, readonly Manifest[], Parameters<typeof storageFactsOf>[2]]>([

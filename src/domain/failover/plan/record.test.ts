@@ -9,7 +9,7 @@ import {
   exampleVmi,
 } from '../../../../test/support/failover-examples.ts'
 import type { VirtualMachineInstanceView } from '../../../lib/kubernetes/kubevirt.ts'
-import type { PodView } from '../../../lib/kubernetes/pod.ts'
+import { type PodView, podView } from '../../../lib/kubernetes/pod.ts'
 import { mergeStatus } from '../fence/merge-records.ts'
 import { emptyFenceStatus, type FenceStatus, type RecordedUnfence } from '../fence/fence.ts'
 import { planFailover } from './plan.ts'
@@ -65,6 +65,16 @@ describe('a Manual VM that failed before it was recorded', () => {
 
   test('counts as running if it was killed from outside', () => {
     expect(failed({ wasKilled: true })).toMatchObject([{ name: 'one', phaseBefore: 'Running' }])
+  })
+
+  test('is recorded with the time at which its last container ended, if that is known', () => {
+    const recorded = (...ends: readonly (string | null)[]) => {
+      const containerStatuses = ends.map((finishedAt) => ({ state: { terminated: { finishedAt } } }))
+      const { endedAt } = podView({ status: { phase: 'Failed', containerStatuses } })
+      return failed(endedAt === undefined ? {} : { endedAt })[0]?.endedAt
+    }
+    expect(recorded('2026-12-22T01:19:05Z', '2026-12-22T01:19:00Z')).toBe('2026-12-22T01:19:05Z')
+    expect([recorded(null), recorded('1970-01-01T00:00:00Z'), recorded()]).toEqual([undefined, undefined, undefined])
   })
 
   test('does not count as running if it ended by itself or was being stopped', () => {

@@ -58,6 +58,7 @@ export const newRecord = (facts: Facts): Required<VmRecord> => ({
   reason: '',
   newNode: '',
   startAsked: false,
+  endedAt: undefined,
   set: undefined,
   replacedBy: undefined,
   outcome: undefined,
@@ -74,8 +75,11 @@ function factsOf(vmi: VirtualMachineInstanceView, vm: VirtualMachineView | undef
 }
 
 function firstRecord({ pod, vmi, vm, priority, podClass }: ClassifiedPod, at: string): VmRecord {
-  const { namespace, name, uid, nodeName: node, phase } = pod
-  if (vmi && podClass === 'launcher') return newRecord({ ...factsOf(vmi, vm), node, priority, phaseBefore: phaseBeforeFence(vmi, pod), at })
+  const { namespace, name, uid, nodeName: node, phase, endedAt } = pod
+  if (vmi && podClass === 'launcher') {
+    const before = { phaseBefore: phaseBeforeFence(vmi, pod), endedAt: isFinal(vmi.phase) ? endedAt : undefined }
+    return newRecord({ ...factsOf(vmi, vm), ...before, node, priority, at })
+  }
   return newRecord({ kind: 'Pod', namespace, name, uid, node, priority, runStrategy: vm?.runStrategy ?? '', phaseBefore: phase, at })
 }
 
