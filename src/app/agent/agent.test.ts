@@ -29,3 +29,22 @@ test('limits the pets before a save, and announces a new epoch only when it is o
   onSaved()
   expect(events).toEqual(['limit', 'persist', 'epoch 0'])
 })
+
+test.each([
+  [false, 'workloads are paused'],
+  [true, 'dry run, no workload is touched; if armed: workloads are paused'],
+])('a note claims a pause only if the agent is armed (dry run: %s)', (isDryRun, expected) => {
+  const notes: string[] = []
+  const ports = {
+    env: testEnv({ signal: AbortSignal.abort(), configuration: { isDryRun } }),
+    first: protocol('a1').state,
+    step: (state: unknown) => ({ state, effects: [{ kind: 'note', code: 'permit-lost', text: 'workloads are paused' }] }),
+    plugins: [],
+    journal: { onNote: (_: string, text: string) => void notes.push(text) },
+    openDatastore: () => undefined,
+    openStorage: () => ({}),
+    openGuard: () => ({}),
+  }
+  new Agent(ports as unknown as Ports<AgentGuard>).env.feed({ kind: 'tick' })
+  expect(notes).toEqual([expected])
+})

@@ -45,6 +45,20 @@ export interface Journal {
   readonly onPowerOrder: SwitchesOptions['onOrder']
 }
 
+/** These say what happens to the workloads. The protocol does not know that a dry run leaves them alone. */
+const OF_CONTAINMENT: readonly NoteCode[] = [
+  'permit-lost',
+  'permit-regained',
+  'own-fence',
+  'quarantine',
+  'conflict',
+  'invariant-broken',
+  'not-understood',
+]
+
+const noteText = ({ code, text }: Extract<Effect, { kind: 'note' }>, isDryRun: boolean): string =>
+  isDryRun && OF_CONTAINMENT.includes(code) ? `dry run, no workload is touched; if armed: ${text}` : text
+
 export type StorageEvents = Pick<StorageOptions, 'onEvidence' | 'onChange' | 'onPausedVolumes'>
 
 /** What the agent itself needs of a `Guard`. */
@@ -147,7 +161,7 @@ export class Agent<G extends AgentGuard = Guard> {
       case 'learned':
         return this.#onLearned(effect.membership, effect.before)
       case 'note':
-        return ports.journal.onNote(effect.code, effect.text, effect.nodes ?? [])
+        return ports.journal.onNote(effect.code, noteText(effect, this.env.configuration.isDryRun), effect.nodes ?? [])
     }
   }
 

@@ -27,7 +27,7 @@ type InertEnv = Pick<Env, 'configuration' | 'log' | 'metrics'>
 
 const LOG_EVERY_MS = 60_000
 const LOOK_EVERY_MS = 500
-export const UNEXPECTED = 'unexpected error: the workloads are paused, and this agent exits; please report this line'
+export const UNEXPECTED = 'unexpected error: the workloads are paused, except in dry run, and this agent exits; please report this line'
 
 /** Keeps running, because new pods would start without a permit if it exited. */
 export class InertAgent implements RunningAgent {
@@ -85,8 +85,9 @@ export class InertAgent implements RunningAgent {
   async #report(): Promise<void> {
     const { configuration, log, metrics } = this.#env
     const { code, message } = this.#reason
+    const effect = configuration.isDryRun ? 'would be paused if it were armed' : 'are paused'
     const logInert = (): void =>
-      log.fatal({ code, isVerified: this.#isVerified }, `this node is inert and its workloads are paused: ${message}`)
+      log.fatal({ code, isVerified: this.#isVerified }, `this node is inert and its workloads ${effect}: ${message}`)
     logInert()
     const timer = setInterval(logInert, LOG_EVERY_MS)
     this.#stopping.signal.addEventListener('abort', () => clearInterval(timer))

@@ -20,6 +20,10 @@ test('a node without a permit is not ready, which stops a bad rollout', () => {
   expect(readinessOf(made.state, 100)).toEqual({ isReady: true, text: 'ok' })
 })
 
+test('in dry run, a node without a permit does not claim that it has paused anything', () => {
+  expect(readinessOf(agent('a1', { isDryRun: true }).state, 100).text).toContain('would be paused if it were armed')
+})
+
 test('a fenced node is ready once its kill is verified, so a rollout continues while a room is down', () => {
   const made = agent('b1', { durable: { membership: fencing(first, 'b1', 'b2') } })
   made.give({ kind: 'tick' }, 100)

@@ -187,7 +187,7 @@ export function readinessOf(state: State, nowMs: number): { readonly isReady: bo
   if (memberOf(durable.membership, self.node)?.standing !== 'fenced')
     return {
       isReady: false,
-      text: `this node has no permit: its workloads are paused. ${permitWait(state, nowMs)?.reason ?? ''}`.trimEnd(),
+      text: `this node has no permit: its workloads ${state.brakes.isDryRun ? 'would be paused if it were armed' : 'are paused'}. ${permitWait(state, nowMs)?.reason ?? ''}`.trimEnd(),
     }
   const isKilled = process.containment.level === 'kill' && process.containment.isVerified
   return isKilled
