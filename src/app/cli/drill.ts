@@ -17,6 +17,8 @@ const downtimeText = ({ measured }: Drill): string =>
     : 'Starting the VMs adds to that, often a minute or more, and their guests then boot. This site has no measured time yet.'
 
 export function drillPlanText(given: Drill, isWide: boolean): string {
+  const lost = given.notChecked?.find(({ code }) => code === 'LostInDryRun')
+  if (lost) return `DRY RUN: ${lost.reason}, and its VMs will not restart.\nNext: ${lost.next}\n`
   const drill = { ...given, ...given.ifArmed }
   const { room, nodes, obstacles, fenceSeconds, startSeconds, vms, moves, blocked, doubtful, preempted, warnings } = drill
   const start = startSeconds === null ? 'after an operator has confirmed that its nodes are off' : `about ${startSeconds} s after the loss`

@@ -9,6 +9,7 @@ import { exitCodeOf } from '../../report/check.ts'
 import { type AgentFacts, roomLosses } from '../../report/conditions/agent-facts.ts'
 import { checkAll } from '../../report/conditions/catalogue.ts'
 import { unfencedLoss } from '../../report/conditions/unfenced-loss.ts'
+import { problem } from '../../report/room-loss/problems.ts'
 import { replyTo } from '../agent/requests/judge-request.ts'
 import { checkedText } from './check.ts'
 import { drillExitCode, drillText } from './drill.ts'
@@ -96,4 +97,30 @@ test('a lost room gives an incident at once, and nothing advises to wait or to a
     isAccepted: false,
     reason: expect.stringContaining('dry run'),
   })
+})
+
+test('a room that is lost has no forecast that could contradict its incident', async () => {
+  const lost = inDryRun('answering', ['a2'], AT_MS + 8_000)
+  const known = { ...lost, count: counted({ problems: { a: [], b: [problem('VmsStayDown', ['shop/db'], 1, 'no replica', 'b')] } }) }
+  const checked = checkedText({ results: checkAll(known), step: undefined })
+  const drill = await drillOf(vmOf('db'), { known: ({ storage, arrays }) => ({ ...lost, storage, arrays }) })
+  for (const text of [checked, drillText(drill, false)]) {
+    expect(text).toMatch(/room b is lost already[^]*roomfence explain/)
+    expect(text).not.toMatch(/stays? down/)
+  }
+  expect([roomLosses(known)[1]?.verdict, drillExitCode(drill)]).toEqual(['no', 1])
+})
+
+test('after the room has returned, status names a VM that the loss ended and that stays off', () => {
+  const before = inDryRun('answering')
+  const loss = unfencedLoss(inDryRun('answering', ['a2'], AT_MS + 8_000), undefined, 60_000)
+  const outages = followOutages(followOutages([], { loss, stalls: [] }, 60_000), { loss: undefined, stalls: [] }, 90_000)
+  const summaryWith = (phase: string, createdMs: number): string => {
+    const inventory = inventoryOf({ db: 'b1' })
+    const createdAt = new Date(createdMs).toISOString()
+    const instances = new Map([...inventory.instances].map(([name, one]) => [name, { ...one, phase, createdAt }]))
+    return statusOf({ ...before, outages, inventory: { ...inventory, instances } }).overview.summary.join(' ')
+  }
+  expect(summaryWith('Failed', 0)).toContain('1 off. shop/db ran before the loss of b, and has not restarted.')
+  for (const text of [summaryWith('Running', 0), summaryWith('Failed', 100_000)]) expect(text).not.toContain('shop/db')
 })

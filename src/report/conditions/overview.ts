@@ -267,6 +267,20 @@ function exposureOf(losses: readonly RoomLoss[], conditions: readonly Condition[
   return conditions.find(({ id }) => id === 'MustStayOff')?.reason ?? ofRoom
 }
 
+/** The VMs whose instance from before a loss in dry run has failed. KubeVirt does not restart a Manual or Once VM. */
+const leftOff = ({ outages = [], inventory }: AgentFacts): readonly Advice[] =>
+  outages
+    .filter(({ cause, subject }) => cause === 'dry-run' && subject !== '')
+    .slice(0, 1)
+    .flatMap(({ subject, startedAt, vms }) => {
+      const names = vms.map(fullName).filter((name) => {
+        const instance = inventory?.instances.get(name)
+        return instance?.phase === 'Failed' && Date.parse(instance.createdAt) <= Date.parse(startedAt)
+      })
+      const reason = `${firstNames(names)} ran before the loss of ${subject}, and ${names.length === 1 ? 'has' : 'have'} not restarted`
+      return names.length === 0 ? [] : [{ reason, next: 'start each VM that should run, as you would without roomfence' }]
+    })
+
 export function overviewOf(known: AgentFacts, conditions: readonly Condition[]): Overview {
   const { state, configured, count, losses, stalls = [], outages = [] } = known
   const { membership } = state.durable
@@ -298,7 +312,8 @@ export function overviewOf(known: AgentFacts, conditions: readonly Condition[]):
   // The last room may not be lost, and the remedy is the return of the other one, which has a condition of its own.
   const isLastRoom = facts.roomLosses.some(({ isFenced }) => isFenced) && conditions.some(({ id }) => id === 'AwaitingUnfence')
   const isRepeated = ({ id, reason }: Condition): boolean => id === 'RoomNotSurvivable' && (isLastRoom || reason === DRY_RUN.reason)
-  const later = answer === 'ok' ? byNextStep(conditions.filter((one) => one.severity !== 'info' && !isRepeated(one))) : []
+  const off = answer === 'ok' ? leftOff(known) : []
+  const later = answer === 'ok' ? byNextStep([...off, ...conditions.filter((one) => one.severity !== 'info' && !isRepeated(one))]) : []
   const exposure = answer === 'ok' ? exposureOf(facts.roomLosses, conditions) : undefined
   const isIdle = answer === 'wait' ? steps.length + stranded.length === 0 : answer === 'ok' && later.length === 0 && exposure === undefined
   const ofDryRun = state.brakes.isDryRun ? ['DRY RUN: the VMs of lost nodes will not restart.'] : undefined
@@ -306,6 +321,7 @@ export function overviewOf(known: AgentFacts, conditions: readonly Condition[]):
     ...(rooms.length > 0 ? rooms : ['All rooms run.']),
     ...(site.witness === 'silent' ? ['The witness does not answer.'] : []),
     vmSentence(site, known),
+    ...off.map(({ reason }) => `${reason}.`),
     ...(blind === undefined ? [] : [blind]),
     ...moving,
     ...(ofDryRun ?? (exposure === undefined ? [] : [`Not protected: ${exposure}.`])),

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest'
 import { counted } from '../../../test/support/known.ts'
 import { type Agent, agent, fencing, first, heartbeat, unfencing } from '../../../test/support/protocol-states.ts'
+import { nodeId } from '../../consensus/protocol/ids.ts'
 import { type Membership, nextEpoch } from '../../consensus/protocol/membership.ts'
 import type { Statement } from '../../consensus/protocol/messages.ts'
 import { roomLosses } from '../conditions/agent-facts.ts'
@@ -162,6 +163,15 @@ test('prints one line for each room, and a next step under each reason', () => {
     '    next: when they are repaired: roomfence unfence --node b1,b2 --by NAME',
     'May room b be lost now? It is fenced already: nothing runs there.',
   ])
+})
+
+test('a room that consented to its fence, as in a drill, is not said to need a repair', () => {
+  const fenced = fencing(first, 'b1', 'b2')
+  const consented = [nodeId('b1'), nodeId('b2')]
+  const membership = { ...fenced, fenceVotes: [{ epoch: fenced.epoch, votes: [], consented }] }
+  const { state } = agent('a1', { durable: { membership } })
+  state.epoch.carriedUntilMs = AT_MS
+  expect(roomLosses({ ...nothing, state, nowMs: 0 })[0]?.obstacles[0]?.next).toMatch(/^they stopped in order, and by default return/)
 })
 
 test('a room cannot be lost while the datastore instance in the other room could not take over', () => {

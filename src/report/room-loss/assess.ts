@@ -1,7 +1,8 @@
 /** The one answer to "May this room be lost now?", for `check --pre`, `drill`, `status` and the gauges (docs/operations.md). Pure. */
-import { contactOf, coordinator, isHeard } from '../../consensus/protocol/contact.ts'
+import { contactOf, coordinator, isHeard, suspects } from '../../consensus/protocol/contact.ts'
 import type { NodeId, Room } from '../../consensus/protocol/ids.ts'
 import {
+  consentedNodes,
   isMajority,
   type Member,
   type Membership,
@@ -75,7 +76,9 @@ export const roomsIn = ({ durable }: State): readonly Room[] => [...new Set(dura
 export function assessRoomLoss(room: string, surveyed: readonly RoomProblem[] | undefined, agent?: LossFacts): RoomLoss {
   const membership = agent?.state.durable.membership
   if (agent?.state.brakes.isDryRun === true && membership) {
-    const ifArmed = assessRoomLoss(room, surveyed, asArmed(agent))
+    // An armed site would have fenced a silent room by now. What its replicas look like without that fence predicts nothing.
+    const isLost = suspects(agent.state, membership, agent.nowMs).rooms.some((one) => one === room)
+    const ifArmed = isLost ? assessRoomLoss(room, [problem('LostInDryRun', [room])]) : assessRoomLoss(room, surveyed, asArmed(agent))
     const obstacles = [problem('VotersInDryRun', []), ...ifArmed.obstacles]
     return ifArmed.isFenced ? ifArmed : { ...ifArmed, verdict: 'no', isSurvivable: false, obstacles, ifArmed }
   }
@@ -109,9 +112,10 @@ function lastRoom({ membership, room }: Loss): Found {
   const others = membership.members.filter((member) => member.room !== room)
   const inMaintenance = others.filter(({ isInMaintenance }) => isInMaintenance)
   if (others.length === 0) return problem('NoOtherRoom', [room])
+  const haveConsented = others.every(({ node }) => consentedNodes(membership).has(node))
   return inMaintenance.length > 0
     ? problem('OthersInMaintenance', namesOf(inMaintenance), room)
-    : problem('OthersFenced', namesOf(others), room)
+    : problem('OthersFenced', namesOf(others), room, haveConsented)
 }
 
 /** Only the nodes with an instance know the state of the datastore, and only a standby can lack something. */

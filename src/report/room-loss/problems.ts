@@ -42,10 +42,10 @@ const OBSTACLES = {
       `${room} is the last room that runs; in maintenance: ${nodes.join(', ')}`,
       `roomfence end-maintenance --node ${nodes.join()} --by NAME`,
     ),
-  OthersFenced: (nodes: Names, room: string) =>
+  OthersFenced: (nodes: Names, room: string, haveConsented: boolean) =>
     say(
       `${room} is the last room that runs; fenced: ${nodes.join(', ')}`,
-      `when they are repaired: roomfence unfence --node ${nodes.join()} --by NAME`,
+      `${haveConsented ? 'they stopped in order, and by default return by themselves once they run. If they do not' : 'when they are repaired'}: roomfence unfence --node ${nodes.join()} --by NAME`,
     ),
   ControlPlaneLost: (nodes: Names, key: Component, lost: number, all: number, repairable: Names) =>
     say(
@@ -120,6 +120,8 @@ const OBSTACLES = {
 const UNKNOWNS = {
   NoPermit: ([node]: Names) =>
     say(`${node} may not run VMs, so it cannot tell`, 'run roomfence status on a node that runs. If none does, follow its first step'),
+  LostInDryRun: ([room]: Names) =>
+    say(`${roomText(room ?? '')} is lost already, so it has no forecast`, 'roomfence explain says what the armed site would have done'),
   NotCounted: ([room]: Names, node: string, counter: string) =>
     say(
       counter === node ? 'capacity has not been checked yet' : `${node} has no current capacity check from ${counter}`,
