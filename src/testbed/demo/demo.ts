@@ -148,7 +148,7 @@ async function runChosen(chosen: DemoScenario, { command, directory, endings, pa
   if (summary !== undefined) for (const print of [log, story]) print(`\n${summary}`)
   if (command.hasReport === true) for (const line of await saveReport(controls)) for (const print of [log, story]) print(line)
   if (command.stay !== true) return { wrongs: controls.wrongs, findings }
-  await stay(controls, (line) => [log, story].forEach((print) => print(line)))
+  await stay(controls, pace, (line) => [log, story].forEach((print) => print(line)))
   return { wrongs: controls.wrongs, findings: [...findings, ...judge(controls, nothingHappens())] }
 }
 
@@ -162,7 +162,7 @@ async function saveReport({ demo: running, progress }: Controls): Promise<readon
   return [`\nThe incident as a page: ${pathToFileURL(file).href}`]
 }
 
-function setupOptions(chosen: DemoScenario, command: DemoCommand, directory: string) {
+export function setupOptions(chosen: DemoScenario, command: DemoCommand, directory: string) {
   const broken = command.break
   // A site that a user explores has the recommended settings, and freeze mode replaces DRBD's quorum there.
   const isRecommended = command.stay === true && command.scenario === undefined && command.freeze

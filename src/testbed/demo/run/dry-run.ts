@@ -12,7 +12,7 @@ const AWAY_MS = 500
 /** Restarts the agents one by one, as a Helm upgrade does. */
 export async function setDryRun(controls: Controls, isDryRun: boolean): Promise<void> {
   const { demo, progress } = controls
-  controls.show(`*** the agents restart ${isDryRun ? 'in dry run' : 'armed'}`)
+  controls.show(`*** the agents restart ${isDryRun ? 'in dry run' : 'armed'}, one by one; commands may fail until that is done`)
   for (const node of everyNode(demo)) {
     changeSection(demo, node, 'isDryRun', isDryRun)
     if (demo.rooms.nodes.get(node)?.isPowered() !== true) continue

@@ -81,6 +81,10 @@ export function writingNow({ rooms, options }: Demo): ReadonlySet<string> {
   )
 }
 
+/** In dry run, an agent has a target, and does not apply it. */
+export const containmentOf = ({ isDryRun, containment }: Pick<AgentStatus, 'isDryRun' | 'containment'>): AgentStatus['containment'] =>
+  isDryRun ? { target: 'none', isVerified: false } : containment
+
 /** Empty while there is no such file. */
 function textOf(path: string): string {
   try {
@@ -171,7 +175,7 @@ export function startProgress(demo: Demo, print: Prints): Progress {
     try {
       const status = (await readStatus(at.paths.agentState, ASK_TIMEOUT_MS)) as AgentStatus
       statuses.set(node, status)
-      const { target, isVerified } = status.containment
+      const { target, isVerified } = containmentOf(status)
       const level = `${target}${isVerified ? ', verified' : ''}`
       if (shown.has(`contain ${node}`) && shown.get(`contain ${node}`) !== target) story.onContained(node, target, sinceStartMs())
       showChange(`contain ${node}`, target, `${node}: ${target === 'none' ? 'workloads go on' : level}`)

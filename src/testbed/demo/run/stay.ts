@@ -4,6 +4,7 @@ import { mkdirSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Controls, runCommand } from './controls.ts'
 import { setDryRun } from './dry-run.ts'
+import type { Pace } from './pace.ts'
 import { removeAffinities } from './planned-work.ts'
 import { KUBECONFIG } from './setup.ts'
 
@@ -16,7 +17,7 @@ const NOTE_EVERY_MS = 500
 const CTRL_C = '\u0003'
 
 /** Resolves when the operator ends it. */
-export async function stay(controls: Controls, print: (line: string) => void): Promise<void> {
+export async function stay(controls: Controls, pace: Pace, print: (line: string) => void): Promise<void> {
   const { directory } = controls.demo.options
   removeAffinities(controls)
   const keys = keysOf(controls)
@@ -39,9 +40,29 @@ export async function stay(controls: Controls, print: (line: string) => void): P
     '',
   ])
     print(line)
+  const endWatch = watchPace(controls, pace)
   await untilQuit(keys, controls)
+  endWatch()
   endCommands()
   page.end()
+}
+
+/** No scenario has expectations here. So it says at once if the machine is too slow, and a reset then fails the run. @returns what ends it */
+export function watchPace({ demo, show, wrong }: Controls, pace: Pace): () => void {
+  const resets: string[] = []
+  for (const [name, node] of demo.rooms.nodes)
+    node.onEvent((event) => {
+      if (event.type === 'down' && event.cause === 'watchdog') resets.push(name)
+    })
+  let isShown = false
+  const timer = setInterval(() => {
+    const problem = pace.problem()
+    if (problem === undefined) return
+    if (!isShown) show(`This machine is too slow for the demo, so nodes may pause or reset: ${problem}. Try a higher --time-factor`)
+    isShown = true
+    for (const name of resets.splice(0)) wrong(`the watchdog reset ${name}, on a machine that is too slow`)
+  }, NOTE_EVERY_MS)
+  return () => clearInterval(timer)
 }
 
 function keysOf(controls: Controls): ReadonlyMap<string, Key> {
@@ -166,6 +187,8 @@ node=\${ROOMFENCE_NODE:-$(cat ${answeringFile(controls)})}
 # On a workstation, the Kubernetes user's name is added in the same way.
 case "$* " in
   drbdadm* | drbdsetup*) echo "The demo has no LINSTOR satellites, so $1 cannot run. Use: roomfence volumes" >&2; exit 2 ;;
+  'piraeus --help ') ;;
+  piraeus*) echo "The demo has no Piraeus, so skip steps 3 and 7 of docs/install.md. Once it is armed: roomfence drill ${controls.demo.roomNames[1]}" >&2; exit 2 ;;
   *' --by '* | *' --by='*) ;;
   confirm-* | unfence* | suspend* | resume* | raise-* | maintenance* | end-* | use-* | release-* | drill*--for-real*) set -- "$@" --by admin ;;
 esac
