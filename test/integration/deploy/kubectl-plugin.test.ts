@@ -134,3 +134,8 @@ test.each([
   })
   expect(run(['-n', 'other', '--context', 'west', 'ui']).stdout).toBe(started)
 })
+
+test('passes standard input to a real drill without a terminal, because it asks twice', () => {
+  const words = ['drill', 'b', '--for-real', '--by', 'ada']
+  expect(run(words).stdout).toBe(`-n roomfence exec -i agent-2 -- roomfence ${words.join(' ')}\n`)
+})
