@@ -142,6 +142,8 @@ export interface Resource {
   readonly connections: readonly Connection[]
   /** How often events2 reported a local disk as Inconsistent. */
   readonly resyncs?: number
+  /** It shows a connection that events2 has not announced yet, so its counters and signals are incomplete. Another reading follows. */
+  readonly isAheadOfEvents?: true
   readonly signals?: Signals
 }
 

@@ -40,16 +40,37 @@ export class Counters {
 }
 
 /**
+ * The events and the reading come from two programs, so either can be the newer one.
  * @param before the counters when the reading began. A connection that was lost during the reading may still show as up, and has not flapped.
  * @param after the counters when it ended. A resync may have finished during the reading.
+ * @param isFollowed events2 runs, so it will announce what the reading shows
  */
-export function withCounters(resource: Resource, before: Counters, after: Counters): Resource {
-  const counts = after.of(resource.name)
+export function withCounters(resource: Resource, before: Counters, after: Counters, isFollowed: boolean): Resource {
+  const [earlier, counts] = [before.of(resource.name), after.of(resource.name)]
   if (counts === undefined) return resource
-  const connections = resource.connections.map((connection) => {
-    const { losses: _, ...others } = counts.get(connection.peerNodeId) ?? {}
-    const losses = before.of(resource.name)?.get(connection.peerNodeId)?.losses
-    return { ...connection, ...others, ...(losses !== undefined && { losses }) }
+  const isUp = ({ connectionState }: Connection): boolean => connectionState === 'Connected'
+  const joined = resource.connections.filter(({ peerNodeId: id }) => counts.get(id)?.lossesAtConnect !== earlier?.get(id)?.lossesAtConnect)
+  // The resync with a peer that connected during the reading belongs to the first reading that shows that peer.
+  const resyncsOf = (id: number, isShown: boolean): Counts => {
+    const resyncs = (isShown ? counts : earlier)?.get(id)?.resyncs
+    return resyncs === undefined ? {} : { resyncs }
+  }
+  const connections = resource.connections.map((one) => {
+    const { losses: _losses, resyncs: _resyncs, ...connects } = counts.get(one.peerNodeId) ?? {}
+    const losses = earlier?.get(one.peerNodeId)?.losses
+    return {
+      ...one,
+      ...connects,
+      ...resyncsOf(one.peerNodeId, isUp(one) || !joined.includes(one)),
+      ...(losses !== undefined && { losses }),
+    }
   })
-  return { ...resource, connections, ...counts.get(OWN_DISK) }
+  const isUnannounced = (one: Connection): boolean =>
+    isUp(one) && one.losses === counts.get(one.peerNodeId)?.losses && one.losses !== one.lossesAtConnect
+  return {
+    ...resource,
+    connections,
+    ...resyncsOf(OWN_DISK, joined.length === 0 || joined.some(isUp)),
+    ...(isFollowed && connections.some(isUnannounced) && { isAheadOfEvents: true }),
+  }
 }

@@ -304,7 +304,9 @@ export class LocalDrbd implements Drbd {
     const before = counters.copy(name)
     const answer = await this.#runner.ask('status', name)
     const resources = name === undefined ? this.#allStates.parse(answer) : parseStatus(textOf(answer))
-    return resources.map((resource) => this.#withNodeNames(signals.addTo(withCounters(resource, before, counters))))
+    return resources.map((resource) =>
+      this.#withNodeNames(signals.addTo(withCounters(resource, before, counters, this.#follower.isCurrent))),
+    )
   }
 
   async #show(name: string): Promise<ShownResource> {

@@ -1,7 +1,7 @@
 /** b1 has survived, and a1 returns from its fence with an accusation of b1. */
 import { expect, test } from 'vitest'
 import { volumesOf } from '../../../../test/support/drbd-node.ts'
-import { repairReading, type Said, volumeWith, WRITER } from '../../../../test/support/repair-readings.ts'
+import { AWAY, repairReading, type Said, volumeWith, WRITER } from '../../../../test/support/repair-readings.ts'
 import { reviewRepair } from './repair-review.ts'
 import type { UpVolume } from './volume.ts'
 
@@ -42,4 +42,17 @@ test('a replica learns the priority of its writer while another replica is suspe
     return volume.priority
   }
   expect([priorityIf({ repair: { suspicion: 'full' } }), priorityIf({})]).toEqual([7, undefined])
+})
+
+test('a peer that returns is not accused of a missing resync before the events of its connection have arrived', () => {
+  const needAfter = (resyncs: number) => {
+    const volumes = volumesOf()
+    const volume = volumes.named('pvc-1')
+    volumes.change(volume, { awaitingResync: new Set(['a1']) })
+    const readings = [volumeWith({ a1: AWAY }), volumeWith({ a1: {} }, { isAheadOfEvents: true }), volumeWith({ a1: { resyncs } })]
+    for (const resource of readings)
+      reviewRepair(Object.assign(volume, { resource }), volumes, { ...repairReading('b1', resource), isApprovedOver: () => false })
+    return volume.saved.accused?.get('a1')?.need
+  }
+  expect([needAfter(1), needAfter(0)]).toEqual([undefined, 'full'])
 })
