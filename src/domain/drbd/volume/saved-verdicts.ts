@@ -234,7 +234,7 @@ export function approve(
   const isOfOutsider = lost.size === 0 && isOutsiderAway(resource, memory, membership)
   const fences = isOfOutsider ? new Map(fencedNodes(membership).map((node) => [node, presentFence(membership, node) ?? -1])) : lost
   if (fences.size === 0 && !isInDoubt)
-    return refuse('this replica is not in doubt, and no fenced node has another: see roomfence volumes for the node and the next step')
+    return refuse('no fenced node has a replica of it, and nothing waits for a choice of this one: run roomfence volumes for the next step')
   const bad = resource.volumes.find(({ diskState }) => diskState !== 'UpToDate' && diskState !== 'Consistent')
   if (bad !== undefined)
     return refuse(

@@ -81,3 +81,8 @@ test('the marks of a peer dispute a replica only if the two are in sync, and tha
   const others = [disputes(inSync, true), disputes(volumeWith({ b1: AWAY })), disputes(volumeWith({ b1: {} }, { disk: 'Outdated' }))]
   expect([disputes(inSync), others]).toEqual([true, [false, false, false]])
 })
+
+test('a replica that differed is not in dispute while it is cut off from a current one', () => {
+  const disputes = (b1: End) => isInDispute({ ...NEW_VOLUME, differing: new Set(['b1']) }, volumeWith({ b1 }), () => [storageEntry('a1')])
+  expect([disputes({}), disputes(AWAY)]).toEqual([true, false])
+})

@@ -1,5 +1,5 @@
 /** What this node saves of one volume, and how commands and readings change it. Pure. */
-import type { StorageEntry } from '../../../consensus/wire/storage-report.ts'
+import { isCurrentReplica, type StorageEntry } from '../../../consensus/wire/storage-report.ts'
 import { isKilling } from '../../../consensus/protocol/running.ts'
 import type { State } from '../../../consensus/protocol/state.ts'
 import type { DrbdCommand } from '../commands.ts'
@@ -167,7 +167,9 @@ export function isInDispute(
   const hasMarks = ({ peer }: Connection): boolean =>
     reportOf(peer).some(({ isPrimary, repair }) => !isPrimary && repair?.hasMarks === true)
   const isMarkedOnPeer = hasDisk(resource, 'UpToDate') && resource.connections.filter(isConnectedUpToDate).some(hasMarks)
-  return suspicion !== undefined || differing !== undefined || isMarkedOnPeer
+  // An old difference says nothing about what was written since.
+  const isBehind = resource.connections.some((one) => !isConnectedUpToDate(one) && reportOf(one.peer).some(isCurrentReplica))
+  return suspicion !== undefined || (differing !== undefined && !isBehind) || isMarkedOnPeer
 }
 
 /** An operator accepts the replica as it is. After a dispute, the other replicas need a full copy. */
