@@ -42,11 +42,12 @@ test('a writer resumes although one replica got a new disk while it was cut off'
 test.each([
   ['together', 0],
   ['one after the other', 40_000],
-])('a writer resumes after the nodes of both its replicas have rebooted %s', async (_, laterMs) => {
+])('a writer resumes although its agent restarts, and the nodes of both its replicas reboot %s', async (_, laterMs) => {
   // Without a witness, the writer's node cannot fence them.
   const site = await siteOf({ hasWitness: false })
   for (const target of ['a', 'b1']) site.apply({ kind: 'power-off', target })
   await site.wait(15_000)
+  site.apply({ kind: 'install', target: 'b2', backMs: 200 })
   site.apply({ kind: 'power-on', target: 'a' })
   await site.wait(laterMs)
   site.apply({ kind: 'power-on', target: 'b1' })

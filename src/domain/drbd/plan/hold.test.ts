@@ -72,16 +72,20 @@ describe('a diskless writer that has lost the replica a1 after 20 s', () => {
   const CONSISTENT = says({ repair: { isUnready: true } })
   const INCOMPLETE = says({ repair: { isUnready: true, isIncomplete: true } })
   const DETACHED = says({ repair: { isUnready: true }, isDetached: true })
-  const keptOut = (a1: readonly StorageEntry[] | undefined, { peers = ['a1', 'b1'], b1 = {}, fencing = true, heardAtMs = 19_000 } = {}) => {
+  const keptOut = (
+    a1: readonly StorageEntry[] | undefined,
+    { peers = ['a1', 'b1'], b1 = {}, fencing = true, heardAtMs = 19_000, nowMs = 30_000 } = {},
+  ) => {
     const reports = { a1, b1: says({}) }
     const reportOf = (peer: string) => reports[peer] && { ends: reports[peer], receivedAtMs: 0 }
     const resource = volumeWith({ a1: AWAY, b1 })
     const saved = { mirrors: { peers, hasLostAll: false }, memory: remembered(['a1'], { lostAtMs: 20_000 }) }
-    return [...unreadyReplicas({ ...resource, suspended: { ...resource.suspended, fencing } }, saved, reportOf, () => heardAtMs)]
+    return [...unreadyReplicas({ ...resource, suspended: { ...resource.suspended, fencing } }, saved, reportOf, () => heardAtMs, nowMs)]
   }
 
   test.each([
     ['has been silent since', keptOut(undefined)],
+    ['is still silent, and b1 is lost too', keptOut(undefined, { b1: AWAY, nowMs: 20_000 + MAX_HOLD_MS })],
     ['does not have the volume up', keptOut([])],
     ['is Consistent', keptOut(CONSISTENT)],
     ['is Inconsistent, and b1 is lost too', keptOut(INCOMPLETE, { b1: AWAY })],
@@ -95,6 +99,7 @@ describe('a diskless writer that has lost the replica a1 after 20 s', () => {
     ['it is Inconsistent, and b1 is connected', keptOut(INCOMPLETE)],
     ['it has no disk, and b1 is connected', keptOut(DETACHED)],
     ['its agent was already silent', keptOut(undefined, { heardAtMs: 9_000 })],
+    ['it stays silent, and b1 is connected', keptOut(undefined, { nowMs: 20_000 + MAX_HOLD_MS })],
     ['the writer has resumed', keptOut(CONSISTENT, { fencing: false })],
     ['the writer had no other replica', keptOut(CONSISTENT, { peers: ['a1'] })],
   ])('admits it if %s', (_, peers) => {

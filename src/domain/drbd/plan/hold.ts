@@ -61,21 +61,23 @@ export function heldPeers({ resource, shown, memory, isVoter, lastFence, reportO
  * The replicas that a frozen diskless writer keeps out, because DRBD would start the writer's next data generation when they connect, and
  * finish that only after a timeout. If no complete replica is connected then, none has that generation. A rebooted disk is Consistent until
  * it has met another replica. Only the firewall holds these peers, so the hold ends without a command.
- * @param lastReportAtMs of that peer, however old
+ * @param lastReportAtMs of that peer, however old. Infinity for a member that this process has never heard
  */
 export function unreadyReplicas(
   resource: Resource,
   { mirrors, memory }: Pick<SavedVolume, 'mirrors' | 'memory'>,
   reportOf: (peer: string) => PeerReport | undefined,
   lastReportAtMs: (peer: string) => number,
+  nowMs: number,
 ): ReadonlySet<string> {
   // A generation is due only if the writer still had a replica when it lost one.
   if (mirrors === undefined || mirrors.peers.length < 2 || isWriting(resource)) return NOBODY
   const hasData = resource.connections.some(isConnectedUpToDate)
   const isUnready = ({ peer }: Connection): boolean => {
     const report = reportOf(peer)
+    const lostAtMs = memory?.get(peer)?.lostAtMs ?? nowMs
     // An agent that was silent before the connection was lost says nothing about its node.
-    if (report === undefined) return lastReportAtMs(peer) > (memory?.get(peer)?.lostAtMs ?? Infinity) - REPORT_AGE_MS
+    if (report === undefined) return lastReportAtMs(peer) > lostAtMs - REPORT_AGE_MS && (!hasData || nowMs - lostAtMs < MAX_HOLD_MS)
     const [end] = report.ends
     // Such a replica becomes ready only after it has reached the writer.
     const isIncomplete = end?.repair?.isIncomplete === true || end?.isDetached === true

@@ -120,8 +120,9 @@ export class VolumeReview {
       ownPriority: () => this.#options.priorities?.priorityOf(name) ?? 0,
       nowMs,
     })
-    const lastReportAtMs = (peer: string): number => peers.last.get(peer as NodeId)?.receivedAtMs ?? -Infinity
-    volume.unready = unreadyReplicas(resource, volume.saved, reportOf, lastReportAtMs)
+    const lastReportAtMs = (peer: string): number =>
+      peers.last.get(peer as NodeId)?.receivedAtMs ?? (now && memberOf(now, peer as NodeId) ? Infinity : -Infinity)
+    volume.unready = unreadyReplicas(resource, volume.saved, reportOf, lastReportAtMs, nowMs)
   }
 
   verdict(volume: UpVolume, membership: Membership): void {
