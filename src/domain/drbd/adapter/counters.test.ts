@@ -40,3 +40,8 @@ test('a connection that no event has announced is ahead of the events, while eve
 test('a connection that is lost during the reading is not ahead of the events', () => {
   expect(read(connected, [...LOSS, ...RESYNC], LOSS)).toEqual([1, 1, undefined])
 })
+
+test('a reading does not wait for events after some were lost', () => {
+  const isAhead = (...counts: readonly number[]) => read(connected, [...LOSS, ...counts.map((count) => `- skipped ${count}`)], [])[2]
+  expect([isAhead(3), isAhead(1, -2, 1)]).toEqual([undefined, true])
+})

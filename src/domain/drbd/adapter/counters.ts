@@ -9,9 +9,12 @@ const OWN_DISK = -1
 
 export class Counters {
   readonly #byResource = new Map<string, ReadonlyMap<number, Counts>>()
+  /** How many events were lost. Those that only changed their order add up to none. */
+  missed = 0
 
   /** @returns whether the event is a loss or a resync. */
   count({ object, fields }: Event): boolean {
+    if (object === 'skipped') this.missed += Number(fields.get('count'))
     const name = fields.get('name') ?? ''
     const key = object === 'device' ? OWN_DISK : Number(fields.get('peer-node-id'))
     const counts = this.of(name)?.get(key) ?? {}
@@ -71,6 +74,6 @@ export function withCounters(resource: Resource, before: Counters, after: Counte
     ...resource,
     connections,
     ...resyncsOf(OWN_DISK, joined.length === 0 || joined.some(isUp)),
-    ...(isFollowed && connections.some(isUnannounced) && { isAheadOfEvents: true }),
+    ...(isFollowed && after.missed === 0 && connections.some(isUnannounced) && { isAheadOfEvents: true }),
   }
 }

@@ -23,6 +23,7 @@ export interface Event {
 export function parseEvent(line: string): Event {
   const [, verb, object, rest = ''] = (line.length <= MAX_LINE_LENGTH && LINE.exec(line)) || []
   if (!verb || !object) throw new DrbdInputError('events2', 'a line', line, 'an event')
+  if (object === 'skipped') return { verb, object, fields: new Map([['count', rest]]) }
   // Values hold colons themselves (local:ipv4:10.77.0.11:7000), so only the first one separates.
   return { verb, object, fields: new Map([...rest.matchAll(/([^\s:]+):(\S*)/g)].map(([, key = '', value = '']) => [key, value])) }
 }

@@ -21,8 +21,6 @@ export type RepairFacts = Pick<AccusationReading, 'self' | 'reportOf' | 'isFence
 
 export function reviewRepair(volume: UpVolume, volumes: Volumes, facts: RepairFacts): void {
   const { resource, previous, lastWriting, saved } = volume
-  // A short resync would look like none.
-  if (resource.isAheadOfEvents) return
   const { self, reportOf, isFenced, isTakenOver, nowMs } = facts
   // An operator may choose this replica before its agent hears of an accusation. The choice stands, so the other replicas need a full copy.
   const isOverruled = (peer: string): boolean => facts.isApprovedOver(peer) && accusationIn(endTo(reportOf(peer), self)) !== undefined

@@ -54,6 +54,12 @@ describe('a peer is accused', () => {
     expect([afterAbsence({}, WRITER), afterAbsence({ role: 'Primary' }, { ...WRITER, peerRole: 'Secondary' })]).toEqual(['full', undefined])
   })
 
+  test('in full if a new agent found it Outdated beside marks, and it became UpToDate without a resync', () => {
+    const outdated = withB1({ peerDiskState: 'Outdated', outOfSyncKib: 4 })
+    const after = (previous: Resource | undefined) => need(healthy, { previous: outdated }, next(outdated, { previous }))
+    expect([after(undefined), after(outdated)]).toEqual(['full', undefined])
+  })
+
   test('if the local Primary sends it no writes', () => {
     const skipping = volumeWith({ b1: { peerDiskState: 'Outdated', outOfSyncKib: 4 } }, { role: 'Primary' })
     expect(need(skipping, { previous: skipping })).toBe('marks')

@@ -72,9 +72,11 @@ export function nextAccusations(before: Accusations, reading: AccusationReading)
     const { peer } = connection
     const wasAwaited =
       before.awaitingResync?.has(peer) === true && !isResynced(connection, reading) && !isNew(connection.signals?.resyncedFrom, reading)
-    if (wasAwaited ? !isConnectedUpToDate(connection) : missesWrites(connection, reading)) awaitingResync.add(peer)
+    // A short resync would look like none.
+    const isUndecided = resource.isAheadOfEvents === true
+    if (wasAwaited ? isUndecided || !isConnectedUpToDate(connection) : missesWrites(connection, reading)) awaitingResync.add(peer)
     const known = before.accused?.get(peer)
-    const seen = isDiskless(resource) ? undefined : sighting(connection, wasAwaited, reading)
+    const seen = isDiskless(resource) ? undefined : sighting(connection, wasAwaited && !isUndecided, reading)
     const found = seen && known?.need !== 'full' ? { ...seen, signal: known?.signal ?? seen.signal, atMs: nowMs } : known
     if (found === undefined) continue
     const accusation = found.need === 'marks' && isDisturbedAfter(found.signal, reading) ? { ...found, need: 'full' as const } : found
@@ -153,7 +155,8 @@ const missesWrites = (connection: Connection, reading: AccusationReading): boole
   (connection.connectionState !== 'Connected' || isSkippedPeer(connection)) &&
   (reading.isTakenOver(connection.peer) || hasWriterWithoutDisk(reading)) &&
   !hasDisk(connection, 'Inconsistent') &&
-  hasGainedMarks(connection, reading, true)
+  // A new process has not seen the marks grow.
+  (hasGainedMarks(connection, reading, true) || (reading.previous === undefined && isSkippedPeer(connection) && markedKib(connection) > 0))
 
 /** A peer that cannot reach the Primary is Outdated too, but DRBD resyncs that one. */
 const isSkipped = (resource: Resource, connection: Connection): boolean =>
