@@ -281,6 +281,16 @@ test('a witness that was never reached is not called an older version', () => {
   expect([outcome(-Infinity), outcome(AT_MS)]).toEqual(['pass', 'warn'])
 })
 
+test('a node that is heard again before its setup is not called an older version', () => {
+  const outcome = (format: number, contact: object) => {
+    const { known } = healthy({ ...first, format })
+    Object.assign(known.state.process.contacts.get(nodeId('b1')) ?? {}, { setupAtMs: -Infinity, ...contact })
+    return checkAll(known).find(({ id }) => id === 'OlderVersion')?.outcome
+  }
+  const unstated = { setup: undefined }
+  expect([outcome(SPOKEN.most, {}), outcome(SPOKEN.most, unstated), outcome(1, unstated)]).toEqual(['pass', 'pass', 'warn'])
+})
+
 const inDryRun = (known: AgentFacts): AgentFacts => ({
   ...known,
   state: { ...known.state, brakes: { ...known.state.brakes, isDryRun: true } },

@@ -2,6 +2,7 @@
 import { isAgentless } from '../../../consensus/protocol/agentless.ts'
 import { otherTimes, whoLacks } from '../../../consensus/protocol/agreement.ts'
 import { contactOf, isHeard } from '../../../consensus/protocol/contact.ts'
+import { formatOf } from '../../../consensus/protocol/formats.ts'
 import type { Member } from '../../../consensus/protocol/membership.ts'
 import { firstNames } from '../../../consensus/protocol/reasons.ts'
 import { isWitnessInReach } from '../../../consensus/protocol/witness-view.ts'
@@ -119,9 +120,14 @@ function timesFindings({ state, nowMs }: AgentFacts): Findings {
 function versionFindings({ state, nowMs }: AgentFacts): Findings {
   const { membership } = state.durable
   const lacking = membership ? whoLacks(state, membership, state.formats.most, nowMs) : []
-  const silent = new Set<string>(membership?.members.filter(({ node }) => !isHeard(state, node, nowMs)).map(({ node }) => node))
-  const isNode = (name: string): boolean => membership?.members.some(({ node }) => node === name) === true
-  const older = lacking.filter((name) => (isNode(name) ? !silent.has(name) : isWitnessInReach(state, nowMs)))
+  // After a restart or an outage, a node's setup can arrive later than its heartbeats. Only a version of format 1 never sends one.
+  const mayOmitSetup = membership !== undefined && formatOf(membership) === 1
+  const isOlder = ({ node }: Member): boolean =>
+    isHeard(state, node, nowMs) && (mayOmitSetup || (contactOf(state, node).setup?.formats.most ?? Infinity) < state.formats.most)
+  const older = lacking.filter((name) => {
+    const member = membership?.members.find(({ node }) => node === name)
+    return member ? isOlder(member) : isWitnessInReach(state, nowMs)
+  })
   return older.length > 0 && warn(`${older.join(', ')}: an older version, so nothing new is used yet`, 'update them, too')
 }
 
