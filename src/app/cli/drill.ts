@@ -11,10 +11,13 @@ const named = (names: readonly string[], isWide: boolean): string => firstNames(
 
 const section = (title: string, lines: readonly string[]): readonly string[] => (lines.length === 0 ? [] : ['', title, ...lines])
 
-const downtimeText = ({ measured }: Drill): string =>
-  measured
-    ? `By the times of ${measured.incident}, VMs run again after ${measured.fromSeconds} to ${measured.toSeconds} s. Their guests then boot.`
-    : 'Starting the VMs adds to that, often a minute or more, and their guests then boot. This site has no measured time yet.'
+function downtimeText({ measured, startSeconds }: Drill): string {
+  if (!measured)
+    return 'Starting the VMs adds to that, often a minute or more, and their guests then boot. This site has no measured time yet.'
+  const { incident, fromSeconds, toSeconds } = measured
+  const remark = fromSeconds < (startSeconds ?? 0) ? ', because that failover was faster than this forecast' : ''
+  return `By the times of ${incident}, VMs run again after ${fromSeconds} to ${toSeconds} s${remark}. Their guests then boot.`
+}
 
 export function drillPlanText(given: Drill, isWide: boolean): string {
   const lost = given.notChecked?.find(({ code }) => code === 'LostInDryRun')

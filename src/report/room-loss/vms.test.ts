@@ -1,13 +1,13 @@
 import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { counted } from '../../../test/support/known.ts'
+import { counted, volume } from '../../../test/support/known.ts'
 import { at, lostFence } from '../../../test/support/lost-vms.ts'
 import { storageEntry } from '../../../test/support/storage-entry.ts'
 import { agentOf, drillOf, type Manifest, type SiteOptions, type VmOptions, vmOf, ZONE } from '../../../test/support/vm-site.ts'
 import { watched } from '../../../test/support/watched.ts'
 import { forecastRoom, surveyOf } from '../../app/agent/queries/drill.ts'
 import { showOverview, showProtection } from '../../app/agent/report/loss-gauges.ts'
-import { drillExitCode } from '../../app/cli/drill.ts'
+import { drillExitCode, drillText } from '../../app/cli/drill.ts'
 import { lossesOf } from '../../domain/failover/outcome/losses.ts'
 import { protectionOf } from '../../domain/failover/outcome/protection.ts'
 import { vmOutcomes } from '../../domain/failover/outcome/vm-outcome.ts'
@@ -109,4 +109,20 @@ test("a VM that waited for its room's return does not count for the expected dow
   ])
   const losses = lossesOf([{ fence, outcomes: vmOutcomes({ fence, nowMs: Date.parse(at(300)) }) }])
   expect((await drillOf(vmOf('db'), { known: (known) => ({ ...known, losses }) })).measured?.toSeconds).toBe(25)
+})
+
+test('the downtime after a drill includes the wait for the proof, and a faster loss is named as such', async () => {
+  const after = async (consented: readonly string[]) => {
+    const lost = lostFence([{ state: 'running', outcome: { state: 'running', newNode: 'a1', runningAt: at(2) } }])
+    const fence = { ...lost, spec: { ...lost.spec, consented } }
+    const losses = lossesOf([{ fence, outcomes: vmOutcomes({ fence, nowMs: Date.parse(at(300)) }) }])
+    // Without freeze mode, the restart waits for a watchdog.
+    const volumes = [{ ...volume, resource: 'db', hasFreezeMode: false }]
+    return drillOf(vmOf('db'), { known: (known) => ({ ...known, losses, storage: { ...known.storage, volumes } }) })
+  }
+  const drilled = await after(['b1', 'b2'])
+  expect(drilled.startSeconds).toBeGreaterThan(drilled.fenceSeconds)
+  expect(drilled.measured?.fromSeconds).toBe(Number(drilled.startSeconds) + 2)
+  expect(drillText(drilled, false)).not.toContain('faster')
+  expect(drillText(await after([]), false)).toContain('after 2 to 2 s, because that failover was faster than this forecast.')
 })

@@ -91,7 +91,7 @@ export async function drill(room: string, options: DrillOptions): Promise<Drill>
     vms: prediction.vms.map((vm) => inRoom(vm, one)).sort(byRisk),
   })
   const { obstacles, vms } = answerOf(loss)
-  const measured = lastMeasured(known)
+  const measured = lastMeasured(known, starts.length > 0 ? starts : [fenceSeconds])
   const isWaiting = plan.verdicts.some(({ kind }) => kind === 'waiting')
   return {
     room,
@@ -168,14 +168,18 @@ function uncheckedReferences({ pods }: Survey, lost: ReadonlySet<string>): Findi
   return Object.entries(unchecked).map(([code, names]) => names.length > 0 && problem(code as keyof typeof unchecked, [...new Set(names)]))
 }
 
-/** Only a loss includes the detection and the proof. After a planned stop, the times of the restart are added to the forecast. */
-function lastMeasured({ losses, state }: AgentFacts): Drill['measured'] {
+/**
+ * Only a loss includes the detection and the proof. After a planned stop, the times of the restart are added to the forecast.
+ *
+ * @param starts the forecast seconds from the loss to each ordered restart
+ */
+function lastMeasured({ losses }: AgentFacts, starts: readonly number[]): Drill['measured'] {
   const { id, startedAt, cause, vms = [], fences = [] } = losses?.incidents[0] ?? {}
   // A VM that ran again on a lost node has waited for its room, and says nothing about a failover.
   const restarted = vms.filter(({ newNode = '' }) => !fences.some(({ nodes }) => nodes.includes(newNode)))
-  const addedSeconds = cause === 'planned' ? maxFenceMs(state.timings) / 1_000 : 0
+  const addedSeconds = cause === 'planned' ? [Math.min(...starts), Math.max(...starts)] : [0]
   const times = restarted.flatMap(({ state: now, downSeconds }) =>
-    now === 'running' && downSeconds !== undefined ? [downSeconds + addedSeconds] : [],
+    now === 'running' && downSeconds !== undefined ? addedSeconds.map((added) => downSeconds + added) : [],
   )
   return id === undefined || startedAt === undefined || times.length === 0
     ? undefined
