@@ -54,8 +54,10 @@ test('a merge keeps the first facts, a final state, and what either agent has do
 test('the columns of kubectl count the VMs that stopped before the fence, and give the step for a VM that is down', async () => {
   const fence = lostFence([{ state: 'running' }])
   const earlyVms = [{ ...exampleRecord('web'), outcome: { state: 'running' } as const }, exampleRecord('cad')]
+  const message = '1 of 1 VMs run elsewhere; 0 stuck'
   const written: unknown[] = []
   const client = { patchMerge: async (_path: string, body: unknown) => written.push(body) } as never
-  await writeFenceStatus(client, fence, { ...fence.status, report: { down: 1, next: 'free capacity', earlyVms, stalls: [] } })
+  await writeFenceStatus(client, fence, { ...fence.status, message, report: { down: 1, next: 'free capacity', earlyVms, stalls: [] } })
   expect(written).toMatchObject([{ status: { counts: { vms: 3, running: 2 }, nextStep: 'free capacity' } }])
+  expect(textAt(written[0], 'status', 'message')).toBe('2 of 3 VMs run elsewhere; 0 stuck')
 })

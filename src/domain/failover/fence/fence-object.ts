@@ -150,7 +150,9 @@ function withColumns(status: FenceStatus): StoredStatus {
   const names = new Set(listed.map(fullName))
   const early = report.earlyVms.filter((vm) => !names.has(fullName(vm)))
   const running = listed.filter(runsElsewhere).length + early.filter(({ outcome }) => outcome?.state === 'running').length
-  return { ...status, nextStep, counts: { ...counts, vms: listed.length + early.length, running } }
+  const vms = listed.length + early.length
+  const message = status.message.replace(/\d+ of \d+ VMs/, `${running} of ${vms} VMs`)
+  return { ...status, nextStep, message, counts: { ...counts, vms, running } }
 }
 
 /** If the status is too large, the rest of each long list moves into `overflow`, compressed. */
