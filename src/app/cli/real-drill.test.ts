@@ -1,11 +1,13 @@
 import { expect, test } from 'vitest'
+import { healthy } from '../../../test/support/known.ts'
 import { at, inventoryOf, lostFence } from '../../../test/support/lost-vms.ts'
 import { fencing, first } from '../../../test/support/protocol-states.ts'
 import { watched } from '../../../test/support/watched.ts'
 import type { VmRecord } from '../../domain/failover/fence/fence.ts'
 import { lossesOf } from '../../domain/failover/outcome/losses.ts'
 import { vmOutcomes } from '../../domain/failover/outcome/vm-outcome.ts'
-import { drillFailures, drillProgress, drillResultLines } from './real-drill.ts'
+import { replyTo } from '../agent/requests/judge-request.ts'
+import { drillFailures, drillProgress, drillResultLines, inDrill } from './real-drill.ts'
 
 const planned = {
   nodes: ['b1', 'b2'],
@@ -33,4 +35,11 @@ test('a drill fails if a VM stays down, is in no record and does not run, or is 
   expect(resultOf([returned, { name: 'web', state: 'failed' }], { db: 'a1' })).toMatch(/FAILED: not running: shop\/web$/)
   expect(resultOf([returned], { db: 'a1' })).toMatch(/FAILED: not running: shop\/web$/)
   expect(resultOf([returned, { name: 'web', state: 'ordered' }], { db: 'a1' })).toMatch(/FAILED: .*did not end in time/)
+})
+
+test('a drill asks for the end of its maintenance only if it is interrupted', () => {
+  const { state, nowMs } = healthy().known
+  const request = { kind: 'maintenance', rooms: ['b'], nodes: [], isOn: true, by: 'ada' }
+  const reply = replyTo(state, request, nowMs, () => undefined)
+  expect(inDrill(JSON.stringify(reply), 'b')).toContain('elsewhere. The drill then returns them. If you interrupt it: roomfence end-')
 })

@@ -10,6 +10,7 @@ import type { Explained } from '../agent/journal/explain.ts'
 import type { Drill } from '../agent/queries/drill.ts'
 import type { AgentStatus } from '../agent/queries/status.ts'
 import { requestAndWait } from '../agent/requests/client.ts'
+import { HOW_TO_RETURN } from '../agent/requests/membership-requests.ts'
 import { drillExitCode, drillPlanText } from './drill.ts'
 import { printLine } from './terminal.ts'
 import { askAgent } from './read-agent.ts'
@@ -56,7 +57,7 @@ export async function drillForReal({ config, room, by = '' }: RealDrill): Promis
     if (!isSafe(await plan())) return refuse('meanwhile the other rooms could not continue alone')
     const stopped = `${plural(first.vms.length, 'VM', 'VMs')} and ${plural(otherPodsOf(first), 'other pod', 'other pods')}`
     const known = first.measured
-      ? `up to ${first.measured.toSeconds} s of downtime, as in ${first.measured.incident}`
+      ? `up to ${first.measured.toSeconds} s of downtime, by the times of ${first.measured.incident}`
       : 'a minute or more of downtime'
     printLine(`Once more: ${stopped} stop. Expect ${known}, and then the guests' boot. To continue, type "yes":`)
     if (await isOther(answers, 'yes')) return refuse('that is not "yes"')
@@ -88,6 +89,10 @@ function refuse(reason: string): number {
   return REJECTED
 }
 
+/** A line of the maintenance that the drill requests, and also ends. */
+export const inDrill = (line: string, room: string): string =>
+  line.replace(HOW_TO_RETURN, `The drill then returns them. If you interrupt it: roomfence end-maintenance --room ${room} --by NAME`)
+
 async function perform({ config, room, by }: Required<RealDrill>, planned: Drill): Promise<number> {
   const beganMs = performance.now()
   const request = (isOn: boolean): Promise<number> =>
@@ -95,7 +100,7 @@ async function perform({ config, room, by }: Required<RealDrill>, planned: Drill
       config,
       request: { kind: 'maintenance', rooms: [room], nodes: [], isOn, by },
       waitMs: CHOSEN_TIMEOUT_MS,
-      print: printLine,
+      print: (line) => printLine(inDrill(line, room)),
       isInteractive: true,
     })
   const asked = await request(true)

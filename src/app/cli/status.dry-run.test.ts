@@ -122,5 +122,6 @@ test('after the room has returned, status names a VM that the loss ended and tha
     return statusOf({ ...before, outages, inventory: { ...inventory, instances } }).overview.summary.join(' ')
   }
   expect(summaryWith('Failed', 0)).toContain('1 off. shop/db ran before the loss of b, and has not restarted.')
+  expect(summaryWith('Failed', 0)).toContain('virtctl start -n shop db')
   for (const text of [summaryWith('Running', 0), summaryWith('Failed', 100_000)]) expect(text).not.toContain('shop/db')
 })

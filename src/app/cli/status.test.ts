@@ -44,6 +44,16 @@ test('gives the command for the un-fence only when the failover is over', () => 
   )
 })
 
+test('after an orderly stop, the next step is to wait for the return', () => {
+  const fenced = fencing(first, 'b1', 'b2')
+  const consented = fenced.members.filter(({ standing }) => standing === 'fenced').map(({ node }) => node)
+  const membership = { ...fenced, fenceVotes: fenced.fenceVotes.map((fence) => ({ ...fence, consented })) }
+  const returns = shell.returns.map((one) => ({ ...one, waitingFor: 'its agent, which is not heard', step: 'unfence' }))
+  const nextIn = (now: typeof first) => linesOf(now, true, { returns }).join('\n').split('which is not heard\n')[1]
+  expect(nextIn(membership)).toMatch(/^ +next: wait: .* If it does not: roomfence unfence --node b1,b2/)
+  expect(nextIn(fenced)).toMatch(/^ +next: roomfence unfence/)
+})
+
 test('states that the witness was never heard', () => {
   expect(linesOf(first).join('\n')).toContain('; witness heard: no.')
 })

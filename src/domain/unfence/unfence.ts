@@ -43,6 +43,8 @@ export type UnfenceEvent = Readonly<
   /** A Manual VM that the fence had killed and nothing else brings back. */
   | { kind: 'vm-started'; vm: string }
   | { kind: 'api-unavailable'; reason: string }
+  /** Another writer changed the object first, which is normal. */
+  | { kind: 'write-retried'; reason: string }
 >
 
 export type UnfenceResult =
@@ -118,7 +120,7 @@ export async function finishUnfence(
       return true
     } catch (error) {
       if (!(error instanceof KubeError) || !(isTransient(error) || error.code === 'conflict' || error.code === 'forbidden')) throw error
-      onProgress?.({ kind: 'api-unavailable', reason: refusalReason(error) })
+      onProgress?.({ kind: error.code === 'conflict' ? 'write-retried' : 'api-unavailable', reason: refusalReason(error) })
       await clock.sleep(Math.max(error.retryAfterMs ?? 0, backoffMs), signal)
       backoffMs = Math.min(10_000, backoffMs * 2)
     }

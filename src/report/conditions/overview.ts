@@ -278,7 +278,9 @@ const leftOff = ({ outages = [], inventory }: AgentFacts): readonly Advice[] =>
         return instance?.phase === 'Failed' && Date.parse(instance.createdAt) <= Date.parse(startedAt)
       })
       const reason = `${firstNames(names)} ran before the loss of ${subject}, and ${names.length === 1 ? 'has' : 'have'} not restarted`
-      return names.length === 0 ? [] : [{ reason, next: 'start each VM that should run, as you would without roomfence' }]
+      return names
+        .slice(0, 1)
+        .map((name) => ({ reason, next: `start each VM that should run, as with virtctl start -n ${name.replace('/', ' ')}` }))
     })
 
 export function overviewOf(known: AgentFacts, conditions: readonly Condition[]): Overview {
@@ -321,7 +323,7 @@ export function overviewOf(known: AgentFacts, conditions: readonly Condition[]):
     ...(rooms.length > 0 ? rooms : ['All rooms run.']),
     ...(site.witness === 'silent' ? ['The witness does not answer.'] : []),
     vmSentence(site, known),
-    ...off.map(({ reason }) => `${reason}.`),
+    ...off.map(({ reason, next }) => `${reason}. Next: ${next}.`),
     ...(blind === undefined ? [] : [blind]),
     ...moving,
     ...(ofDryRun ?? (exposure === undefined ? [] : [`Not protected: ${exposure}.`])),

@@ -158,6 +158,8 @@ function againstMaintenance(named: readonly NodeId[], { membership, reported }: 
   return `${leaving.join(', ')} would take the last good replica of ${last.join(', ')}: wait until another node has it in sync (roomfence volumes)`
 }
 
+export const HOW_TO_RETURN = 'To return: roomfence end-maintenance'
+
 export const maintenanceRequest = defineRequest({
   kind: 'maintenance',
   schema: z.strictObject({ ...nodeFields, isOn: z.boolean() }),
@@ -176,7 +178,7 @@ export const maintenanceRequest = defineRequest({
     const reason = isOn ? againstMaintenance(named, facts) : undefined
     if (reason !== undefined) return reject(reason)
     const what = isOn
-      ? `Stopping ${named.join(', ')}. The remaining workloads are killed and start elsewhere. To return: roomfence end-maintenance`
+      ? `Stopping ${named.join(', ')}. The remaining workloads are killed and start elsewhere. ${HOW_TO_RETURN}`
       : `Returning ${named.join(', ')} to service. Each node may run VMs again once it is healthy`
     return accept(what, named)
   },

@@ -2,7 +2,7 @@
 import { contactOf, isCopied, isHeard } from '../../../consensus/protocol/contact.ts'
 import { waitingFences } from '../../../consensus/protocol/fence-proposal.ts'
 import { forcedConfirmation } from '../../../consensus/protocol/forced.ts'
-import { fencedNodes, type Member } from '../../../consensus/protocol/membership.ts'
+import { consentedNodes, fencedNodes, type Member } from '../../../consensus/protocol/membership.ts'
 import { nodeProof } from '../../../consensus/protocol/proof.ts'
 import { hasMajority, hasPermit } from '../../../consensus/protocol/running.ts'
 import { returnCommand } from '../../../domain/failover/fence/names.ts'
@@ -108,12 +108,15 @@ function proofFindings({ state, nowMs }: AgentFacts): Findings {
 function returnFindings({ state, returns }: AgentFacts): Findings {
   // On a fenced node these commands may be rejected. `NotInService` has its next step.
   if (state.epoch.own?.standing === 'fenced') return []
+  const { membership } = state.durable
+  const consented = new Set<string>(membership && consentedNodes(membership))
   const alike = Map.groupBy(returns, ({ waitingFor, step }) => `${waitingFor}\n${step}`)
   return [...alike.values()].flatMap((group) => {
     const subject = group.map(({ node }) => node)
-    return group.slice(0, 1).map(({ waitingFor, step }) => ({
-      ...warn(`${subject.join(', ')} fenced, waiting for ${waitingFor}`, returnCommand(step, subject)),
-      subject,
-    }))
+    return group.slice(0, 1).map(({ waitingFor, step }) => {
+      const isOrderly = step === 'unfence' && subject.every((node) => consented.has(node))
+      const first = isOrderly ? 'wait: a node that stopped in order returns by itself by default. If it does not: ' : ''
+      return { ...warn(`${subject.join(', ')} fenced, waiting for ${waitingFor}`, `${first}${returnCommand(step, subject)}`), subject }
+    })
   })
 }
