@@ -30,28 +30,28 @@ const partsIn = (name: string) => readParts(readFileSync(join(folder, name), 'ut
 describe('npm run simulate', () => {
   it('gives the same result on one core, on two, and when resumed', async () => {
     const inTwoGoes = async (): Promise<void> => {
-      await simulate('--seeds', '20', '--seed', '1', '--resume', join(folder, 'goes'))
-      await simulate('--seeds', '60', '--workers', '2', '--resume', join(folder, 'goes'))
+      await simulate('--seeds', '4', '--seed', '1', '--resume', join(folder, 'goes'))
+      await simulate('--seeds', '12', '--workers', '2', '--resume', join(folder, 'goes'))
     }
     await Promise.all([
-      simulate('--seeds', '60', '--seed', '1', '--resume', join(folder, 'one')),
-      simulate('--seeds', '60', '--seed', '1', '--workers', '2', '--resume', join(folder, 'two')),
+      simulate('--seeds', '12', '--seed', '1', '--resume', join(folder, 'one')),
+      simulate('--seeds', '12', '--seed', '1', '--workers', '2', '--resume', join(folder, 'two')),
       inTwoGoes(),
     ])
     const [one] = partsIn('one')
-    expect(one?.total.seeds).toBe(60)
+    expect(one?.total.seeds).toBe(12)
     expect(partsIn('two')).toEqual([one])
     expect(partsIn('goes')).toEqual([one])
-    const second = await simulate('--seeds', '60', '--resume', join(folder, 'goes'))
-    expect(second.stdout).toContain('has 60 schedules of this part already')
+    const second = await simulate('--seeds', '12', '--resume', join(folder, 'goes'))
+    expect(second.stdout).toContain('has 12 schedules of this part already')
     expect(second.stdout).toMatch(/an exception applied.*\n +\d+ {2}P\d: /)
-    expect((await simulate('--report', join(folder, 'goes'))).stdout).toMatch(/\| 60 hostile from seed 1 \|/)
+    expect((await simulate('--report', join(folder, 'goes'))).stdout).toMatch(/\| 12 hostile from seed 1 \|/)
   })
 
   it('counts the branches of the protocol that its schedules ran', async () => {
-    const { stdout } = await simulate('--seeds', '30', '--seed', '1', '--coverage', '--resume', join(folder, 'counted'))
+    const { stdout } = await simulate('--seeds', '10', '--seed', '1', '--coverage', '--resume', join(folder, 'counted'))
     const [part] = partsIn('counted')
-    expect(part?.measuredSeeds).toBe(30)
+    expect(part?.measuredSeeds).toBe(10)
     expect(Object.keys(part?.coverage ?? {})).toContain('src/consensus/protocol/proposer.ts')
     const [, covered, all] = /coverage of protocol branches: (\d+) of (\d+)/.exec(stdout) ?? []
     expect(Number(covered)).toBeGreaterThan(500)

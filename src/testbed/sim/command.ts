@@ -26,7 +26,8 @@ export interface SimulateCommand {
   readonly scenario?: string
 }
 
-const CHUNK = 50
+/** A schedule takes about a second, so progress is shown and saved every few seconds. */
+const CHUNK = 5
 /** The code under simulation. A sweep can resume across commits that leave it unchanged. */
 const simulated = ['src/lib', 'src/consensus', 'src/domain', 'src/app/agent', 'src/testbed/sim', 'src/testbed/scenario']
 
