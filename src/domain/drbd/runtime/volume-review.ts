@@ -1,4 +1,5 @@
 /** Applies the pure rules to one volume: gathers their inputs, and records their results in the volume. Adapter shell. */
+import { formatOf } from '../../../consensus/protocol/formats.ts'
 import type { NodeId } from '../../../consensus/protocol/ids.ts'
 import { memberOf, type Membership } from '../../../consensus/protocol/membership.ts'
 import { nodeProof } from '../../../consensus/protocol/proof.ts'
@@ -12,7 +13,7 @@ import { isSameMemory, remember } from '../volume/memory.ts'
 import { type Connection, isAllConnected, isSameData } from '../model.ts'
 import { keepStatements, steadyAfter } from '../volume/freeze-statements.ts'
 import { nextRefusals } from '../volume/refusals.ts'
-import { ownEntries } from '../volume/report.ts'
+import { FORMAT_WITH_DISK_FLAGS, ownEntries } from '../volume/report.ts'
 import { NO_STATEMENTS, peerStatements } from '../site/reports.ts'
 import { REPORT_AGE_MS } from '../times.ts'
 import {
@@ -120,8 +121,10 @@ export class VolumeReview {
       ownPriority: () => this.#options.priorities?.priorityOf(name) ?? 0,
       nowMs,
     })
+    // Older formats cannot say that a disk is not ready.
+    if (now === undefined || formatOf(now) < FORMAT_WITH_DISK_FLAGS) return
     const lastReportAtMs = (peer: string): number =>
-      peers.last.get(peer as NodeId)?.receivedAtMs ?? (now && memberOf(now, peer as NodeId) ? Infinity : -Infinity)
+      peers.last.get(peer as NodeId)?.receivedAtMs ?? (memberOf(now, peer as NodeId) ? Infinity : -Infinity)
     volume.unready = unreadyReplicas(resource, volume.saved, reportOf, lastReportAtMs, nowMs)
   }
 

@@ -58,6 +58,11 @@ describe('a replica becomes suspect', () => {
     ])
   })
 
+  test('if it is Outdated beside one Primary, unless a peer that is not fenced is away', () => {
+    const outdated = volumeWith({ a1: { peerRole: 'Primary' }, a2: { ...WRITER, ...AWAY } }, { disk: 'Outdated' })
+    expect([next(undefined, outdated, { isFenced: (node) => node === 'a2' }), next(undefined, outdated)]).toEqual(['marks', undefined])
+  })
+
   test('if it is Outdated beside marks, unless the writer is out of its reach', () => {
     const outdated = (a2: End) => next(undefined, volumeWith({ a1: { outOfSyncKib: 4 }, a2 }, { disk: 'Outdated' }))
     expect([outdated({ ...WRITER, peerRole: 'Secondary' }), outdated({ ...WRITER, ...AWAY })]).toEqual(['marks', undefined])

@@ -129,7 +129,7 @@ function arising(reading: RepairReading, isSuspectPeer: (peer: string) => boolea
   const rise = rises.find((signal) => isNew(signal, reading) && !isOnlyReplica(reading))
   const unshared = unsharedWrites(reading, isSuspectPeer)
   if (unshared === 'full') return FULL
-  const isSuspect = rise !== undefined || unshared !== undefined || accusedOf(reading) !== undefined || isSkipped(resource)
+  const isSuspect = rise !== undefined || unshared !== undefined || accusedOf(reading) !== undefined || isSkipped(reading)
   return isSuspect ? { kind: 'marks', signal: rise ?? lastSignal(reading), sinceMs: nowMs } : undefined
 }
 
@@ -177,17 +177,17 @@ function accusedOf({ resource, self, reportOf, isChosenOver }: RepairReading): N
  * A race leaves this replica Outdated beside an UpToDate one, and no resync begins. One that cannot reach the Primary is Outdated too, but
  * is resynced. The writes of a Primary are marked only on the other replica.
  */
-function isSkipped(resource: Resource): boolean {
+function isSkipped({ resource, isFenced }: RepairReading): boolean {
+  if (!hasDisk(resource, 'Outdated')) return false
   const { connections } = resource
-  const hasWriter = connections.some(({ peerRole }) => peerRole === 'Primary')
-  const isAtRest = connections.every(({ volumes }) =>
-    volumes.every(({ replicationState: state }) => state === 'Established' || state === 'Off'),
-  )
-  const hasMarks = connections.some((one) => isConnectedUpToDate(one) && markedKib(one) > 0)
-  const isLeft = hasWriter
-    ? hasMarks || (isAtRest && connections.some(isConnectedUpToDate))
-    : hasMarks && connections.every(({ peerRole }) => peerRole === 'Secondary')
-  return hasDisk(resource, 'Outdated') && isLeft
+  const sources = connections.filter(isConnectedUpToDate)
+  const hasMarks = sources.some((one) => markedKib(one) > 0)
+  if (!connections.some(({ peerRole }) => peerRole === 'Primary'))
+    return hasMarks && connections.every(({ peerRole }) => peerRole === 'Secondary')
+  // During a migration, a peer that is away may be the second Primary.
+  const isAtRest = ({ peer, connectionState, volumes }: Connection): boolean =>
+    connectionState === 'Connected' ? volumes.every(({ replicationState }) => replicationState === 'Established') : isFenced(peer)
+  return hasMarks || (sources.length > 0 && connections.every(isAtRest))
 }
 
 /** Each writer was frozen for as long as it did not reach this replica. A mark that shows late opens the suspicion again. */
