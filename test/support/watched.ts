@@ -12,6 +12,7 @@ export interface WatchedOptions {
   /** By node. A node without an entry was just heard. */
   readonly silentMs?: Readonly<Record<string, number>>
   readonly epochAgeMs?: number
+  readonly havePeersRestarted?: boolean
   readonly hasPermit?: boolean
   readonly isApiReachable?: boolean
   readonly stating?: Parameters<typeof heartbeat>[2]
@@ -20,9 +21,10 @@ export interface WatchedOptions {
 
 export function watched(options: WatchedOptions = {}): AgentStatus {
   const { membership = first, silentMs = {}, hasPermit = true, isApiReachable = true, stating = {}, shell = {} } = options
+  const sequence = options.havePeersRestarted ? 1 : 40
   const made = agent('a1', { durable: { membership } })
   if (!hasPermit) ackedBy(made, ['a2'], AT_MS)
-  for (const node of ['a2', 'b1', 'b2']) made.hear(node, heartbeat(membership, 1, stating), AT_MS - (silentMs[node] ?? 200))
+  for (const node of ['a2', 'b1', 'b2']) made.hear(node, heartbeat(membership, sequence, stating), AT_MS - (silentMs[node] ?? 200))
   made.state.process.witness.answeredAtMs = AT_MS
   Object.assign(made.state.epoch, { learnedAtMs: AT_MS - (options.epochAgeMs ?? 5_000) })
   made.state.process.watchdogMs = 5_000

@@ -26,6 +26,7 @@ export function contactOf(state: State, node: NodeId): Contact {
     epoch: -1,
     versionStatedAs: new Set(),
     inSyncSinceMs: Infinity,
+    startedAtMs: -Infinity,
     unackedSinceMs: Infinity,
     outageAtMs: -Infinity,
     returnGraceMs: 0,

@@ -40,6 +40,8 @@ export interface Contact {
   readonly versionStatedAs: Set<Incarnation>
   /** Since when it was heard and in sync without a gap. */
   inSyncSinceMs: number
+  /** When the first heartbeat of its agent's process arrived. */
+  startedAtMs: number
   /** Since when its heartbeats report that it has no majority of acks, or Infinity. */
   unackedSinceMs: number
   /** When this node first lacked a majority in the peer's present silence, and how long the peer may still take to return. */

@@ -118,16 +118,19 @@ function targetLevel(state: State, nowMs: number): ContainmentLevel {
   if (state.process.isFreshBoot && !state.process.hasHadPermit && nowMs - state.process.startedAtMs < state.timings.detectMs) return 'pause'
   if (hasPermit(state, nowMs)) return 'none'
   if (isInQuarantine(state)) return 'pause'
-  // After a restart or at genesis, running workloads have no known permit. The agent asks for one before it pauses them, and does not pet
-  // meanwhile. Once contained, they need a permit: an un-fence during the grace period must not release them.
-  const isStarting =
-    state.process.containment.target === 'none' &&
-    !state.process.hasHadPermit &&
-    !state.epoch.hasConflict &&
-    state.epoch.isUnderstood &&
-    nowMs - state.process.graceFromMs < state.timings.restartGraceMs
-  return isStarting ? 'none' : 'pause'
+  return isStarting(state, nowMs) ? 'none' : 'pause'
 }
+
+/**
+ * After a restart or at genesis, running workloads have no known permit. The agent asks for one before it pauses them, and does not pet
+ * meanwhile. Once contained, they need a permit: an un-fence during the grace period must not release them.
+ */
+export const isStarting = (state: State, nowMs: number): boolean =>
+  state.process.containment.target === 'none' &&
+  !state.process.hasHadPermit &&
+  !state.epoch.hasConflict &&
+  state.epoch.isUnderstood &&
+  nowMs - state.process.graceFromMs < state.timings.restartGraceMs
 
 /** Brings containment in line with the permit. Called at every tick, and after any input that may change the permit. */
 export function reviewContainment(state: State, out: Outbox, nowMs: number): void {

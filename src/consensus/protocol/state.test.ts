@@ -83,6 +83,7 @@ const writers: Readonly<Record<string, Readonly<Record<string, readonly string[]
     copiedAs: ['step'],
     epoch: ['step'],
     inSyncSinceMs: ['learning', 'step'],
+    startedAtMs: ['step'],
     unackedSinceMs: ['learning', 'step'],
     versionStatedAs: ['step'],
     outageAtMs: ['cut-off'],

@@ -369,6 +369,7 @@ function onHeartbeat(state: State, out: Outbox, from: NodeId, incarnation: Incar
   noteKill(state, from, heartbeat.statement.killedEpoch, nowMs)
   contact.absence = undefined
   contact.epoch = heartbeat.epoch
+  if (heartbeat.sequence === 1) contact.startedAtMs = nowMs
   if (!heartbeat.statement.isInSync) contact.inSyncSinceMs = Infinity
   else if (contact.inSyncSinceMs === Infinity) contact.inSyncSinceMs = nowMs
   if (heartbeat.statement.isAcked) contact.unackedSinceMs = Infinity

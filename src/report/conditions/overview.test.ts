@@ -56,6 +56,14 @@ test('without a permit and without an API server, it still counts the paused VMs
   expect(text).toContain('2 paused, 0 running, as last seen: no API server answers')
 })
 
+test('the VMs beside an agent that has just restarted and has no acks yet are not paused', () => {
+  const stating = { isAcked: false }
+  expect([overviewOf({ stating, havePeersRestarted: true }).vms['mail'], overviewOf({ stating }).vms['mail']]).toEqual([
+    'running',
+    'paused',
+  ])
+})
+
 test('a VM whose node has not reported its storage during an outage is unknown', () => {
   expect(overviewOf({ silentMs: roomB(3_000), shell: { reported: () => undefined } }).vms).toMatchObject({
     web: 'running',

@@ -2,7 +2,7 @@
 import { contactOf, isHeard, lastLifeMs } from '../../consensus/protocol/contact.ts'
 import type { NodeId } from '../../consensus/protocol/ids.ts'
 import { type Member, memberOf } from '../../consensus/protocol/membership.ts'
-import { hasPermit, isAcked } from '../../consensus/protocol/running.ts'
+import { hasPermit, isAcked, isStarting } from '../../consensus/protocol/running.ts'
 import { isInQuarantine } from '../../consensus/protocol/state.ts'
 import { maxFenceMs } from '../../consensus/protocol/timings.ts'
 import { fullName } from '../../domain/failover/fence/names.ts'
@@ -75,7 +75,8 @@ const SILENT_SHARE = 1 / 3
 function siteNode({ state, nowMs }: SiteFacts, { node, room, standing, isInMaintenance }: Member): SiteNode {
   if (standing === 'fenced') return { node, room, state: isInMaintenance ? 'maintenance' : 'fenced' }
   const running = standing === 'voting' ? 'running' : 'resyncing'
-  if (node === state.self.node) return { node, room, state: hasPermit(state, nowMs) || state.brakes.isDryRun ? running : 'paused' }
+  if (node === state.self.node)
+    return { node, room, state: hasPermit(state, nowMs) || isStarting(state, nowMs) || state.brakes.isDryRun ? running : 'paused' }
   const contact = contactOf(state, node)
   const silentMs = nowMs - lastLifeMs(contact)
   if (silentMs > maxFenceMs(state.timings) * SILENT_SHARE) {
@@ -83,7 +84,9 @@ function siteNode({ state, nowMs }: SiteFacts, { node, room, standing, isInMaint
     return { node, room, state: 'silent', silentSeconds: Math.round((nowMs - sinceMs) / 1_000) }
   }
   const { isAcked: hasAcks = true, isDryRun = false, isRestarting = false } = contact.statement ?? {}
-  return { node, room, state: hasAcks || isDryRun || isRestarting ? running : 'paused' }
+  // A restarted agent has no acks at first, and lets its workloads run meanwhile.
+  const isInGrace = contact.unackedSinceMs >= contact.startedAtMs && nowMs - contact.startedAtMs < state.timings.restartGraceMs
+  return { node, room, state: hasAcks || isDryRun || isRestarting || isInGrace ? running : 'paused' }
 }
 
 export const siteNodes = (facts: SiteFacts): readonly SiteNode[] =>
