@@ -201,7 +201,14 @@ exec ${program.map((word) => `'${word}'`).join(' ')} "$@"
     { mode: 0o755 },
   )
   writeFileSync(join(folder, 'kubectl-roomfence'), `#!/bin/sh\nexec '${folder}/roomfence' "$@"\n`, { mode: 0o755 })
+  writeFileSync(join(folder, 'virtctl'), VIRTCTL, { mode: 0o755 })
 }
+
+/** Only the form that `roomfence status` advises. The folder is last in the PATH, so an installed virtctl takes precedence. */
+const VIRTCTL = `#!/bin/sh
+[ "$1 $2 $#" = 'start -n 4' ] || { echo 'The demo has only: virtctl start -n NAMESPACE NAME' >&2; exit 2; }
+echo '{}' | kubectl replace --raw "/apis/subresources.kubevirt.io/v1/namespaces/$3/virtualmachines/$4/start" -f - && echo "VM $4 was scheduled to start"
+`
 
 interface StatusPage {
   readonly link: string
