@@ -194,7 +194,7 @@ export class Failover {
     if (round.isApiAway) this.#failing.clear()
     if (plan.status.phase === 'Finished' || committed.isDryRun) {
       onProgress({ kind: 'finished' })
-      return resultOf('finished', plan.status.message, plan.status)
+      return resultOf('finished', '', plan.status)
     }
     await this.#restAfter(plan, round, isWritePending)
     return undefined
