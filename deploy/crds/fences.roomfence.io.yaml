@@ -87,6 +87,7 @@ spec:
                       maxProperties: 1000
                       description: "By node: its last sign of life. The downtime of its VMs counts from this time."
                       additionalProperties: { type: string, maxLength: 64 }
+                    maintenanceAt: { type: string, maxLength: 64, description: When the maintenance or drill began that stopped these nodes. }
               x-kubernetes-validations:
                 - { rule: self == oldSelf, message: a committed fence is not changed; un-fence it (annotation roomfence.io/unfence on the node) }
             confirmation:

@@ -1,6 +1,6 @@
 /** Describes one incident from its Fences and this agent's log. */
 import type { Epoch, NodeId } from '../../../consensus/protocol/ids.ts'
-import { type Membership, newlyFenced } from '../../../consensus/protocol/membership.ts'
+import { type Membership, memberOf, newlyFenced } from '../../../consensus/protocol/membership.ts'
 import type { Message } from '../../../consensus/protocol/messages.ts'
 import type { NoteCode } from '../../../consensus/protocol/state.ts'
 import type { Env } from '../../../domain/env.ts'
@@ -104,6 +104,8 @@ export class Verdicts {
   readonly #env: VerdictsEnv
   /** When each peer was last heard on each path, by `peer path`. */
   readonly #heardOnMs: ReadonlyMap<string, number>
+  /** When this agent learned that a node is in maintenance. */
+  readonly #maintenanceAt = new Map<NodeId, string>()
   #votes: { readonly epoch: Epoch | undefined; readonly from: Set<string> } = { epoch: undefined, from: new Set() }
 
   constructor(env: VerdictsEnv, heardOnMs: ReadonlyMap<string, number>) {
@@ -130,6 +132,10 @@ export class Verdicts {
   about(membership: Membership, before: Membership | undefined): FenceEvidence | undefined {
     // A new epoch makes earlier vetoes irrelevant.
     this.lastVeto = undefined
+    for (const { node, isInMaintenance } of membership.members) {
+      if (!isInMaintenance) this.#maintenanceAt.delete(node)
+      else if (before && memberOf(before, node)?.isInMaintenance === false) this.#maintenanceAt.set(node, this.#env.isoTime())
+    }
     const fenced = before ? newlyFenced(before, membership) : []
     if (fenced.length === 0) return undefined
     const own = this.#env.state()
@@ -138,7 +144,12 @@ export class Verdicts {
     const counted = others.length === 0 ? {} : { votes: [own.self.node, ...others, ...(own.epoch.hasWitnessVote ? ['the witness'] : [])] }
     const lastHeard = Object.fromEntries(fenced.map((node) => [node, this.#lastHeard(node)]))
     const seen = fenced.flatMap((node) => this.#lastSeenAt(node))
-    return { seenBy: own.self.node, ...counted, lastHeard, ...(seen.length > 0 && { lastSeenAt: Object.fromEntries(seen) }) }
+    const began = fenced.flatMap((node) => this.#maintenanceAt.get(node) ?? []).sort()
+    const times = {
+      ...(seen.length > 0 && { lastSeenAt: Object.fromEntries(seen) }),
+      ...(began[0] !== undefined && began.length === fenced.length && { maintenanceAt: began[0] }),
+    }
+    return { seenBy: own.self.node, ...counted, lastHeard, ...times }
   }
 
   /** Path by path: `node 5.1 s ago, DRBD never`. */

@@ -31,6 +31,15 @@ test('lists the voters and the last contact on each path for a fence, but not fo
   expect(one.about(first, first)).toBeUndefined()
 })
 
+test('a fence names the start of the maintenance that its node is in, but not of one that has ended', () => {
+  const { one } = verdicts()
+  const during = { ...first, members: first.members.map((member) => ({ ...member, isInMaintenance: member.node === 'b1' })) }
+  one.about(during, first)
+  expect(one.about(fencing(during, 'b1'), during)?.maintenanceAt).toBe('noon')
+  expect(one.about(fencing(during, 'b1', 'b2'), during)?.maintenanceAt).toBeUndefined()
+  expect(one.about(fencing(first, 'b1'), first)?.maintenanceAt).toBeUndefined()
+})
+
 test('records who vetoed what and when', () => {
   const { one, logged } = verdicts()
   const { epoch } = fencing(first, 'b1')

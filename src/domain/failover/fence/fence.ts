@@ -24,6 +24,7 @@ const evidence = z.object({
   votes: z.optional(about('The nodes that voted for it. Absent if that agent only learned the result.', names(1_001))),
   lastHeard: about('By node: how long ago it was heard on each path.', byNode(1_024)),
   lastSeenAt: z.optional(about('By node: its last sign of life. The downtime of its VMs counts from this time.', byNode(64))),
+  maintenanceAt: z.optional(about('When the maintenance or drill began that stopped these nodes.', shortText(64))),
 })
 
 const fenceSpec = z.object({

@@ -4,6 +4,8 @@ import { fullName } from '../fence/names.ts'
 
 /** A node that stops in order ends its VMs first, and asks for its fence afterwards. */
 const ORDERLY_STOP_MS = 60_000
+/** Agents learn of a maintenance at slightly different times, and the kubelet's times are cut to whole seconds. */
+const SKEW_MS = 3_000
 /** KubeVirt and the agents notice a change a little later than it happens. */
 const NOTICE_MS = 30_000
 /** Bounds the size of the Fence. */
@@ -14,14 +16,21 @@ export const isPlanned = ({ spec }: Fence): boolean => spec.nodes.every((node) =
 
 export const lastSeenAtOf = ({ spec, createdAt }: Fence, node: string): string => spec.evidence?.lastSeenAt?.[node] ?? createdAt
 
-/** Whether the VM had been off for so long that the loss of its node cannot be the cause. */
-export const wasOffBefore = ({ spec }: Fence, { node, endedAt = '' }: VmRecord): boolean =>
-  Date.parse(endedAt) < Date.parse(spec.evidence?.lastSeenAt?.[node] ?? '') - ORDERLY_STOP_MS
+/** The earliest time at which an orderly stop can have affected a VM. Only that of a maintenance is known. */
+function stopBeganMs({ spec }: Fence, lastSeenMs: number): number {
+  const at = spec.evidence?.maintenanceAt
+  return at === undefined ? lastSeenMs - ORDERLY_STOP_MS : Math.min(lastSeenMs, Date.parse(at)) - SKEW_MS
+}
+
+/** Whether the VM was already off when its node was lost or began to stop. */
+export const wasOffBefore = (fence: Fence, { node, endedAt = '' }: VmRecord): boolean =>
+  Date.parse(endedAt) < stopBeganMs(fence, Date.parse(fence.spec.evidence?.lastSeenAt?.[node] ?? ''))
 
 const startMsOf = (fence: Fence): number => Math.min(...fence.spec.nodes.map((node) => Date.parse(lastSeenAtOf(fence, node))))
 
 function overlaps(fence: Fence, fromMs: number, toMs: number): boolean {
-  return toMs >= startMsOf(fence) - (isPlanned(fence) ? ORDERLY_STOP_MS : 0) && fromMs <= Date.parse(fence.createdAt) + NOTICE_MS
+  const startMs = startMsOf(fence)
+  return toMs >= (isPlanned(fence) ? stopBeganMs(fence, startMs) : startMs) && fromMs <= Date.parse(fence.createdAt) + NOTICE_MS
 }
 
 /**

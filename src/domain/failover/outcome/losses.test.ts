@@ -96,6 +96,13 @@ test('a fence has the stalls that overlap it, and the recorded ones take precede
   ])
 })
 
+test('a stall that ended before a drill began is not part of it', () => {
+  const stall = (second: number): Stall => ({ namespace: 'shop', name: 'db', node: 'a1', state: 'paused', from: at(second), seconds: 1 })
+  const { spec, ...fence } = fenceOf(1, 'b1', 0)
+  const evidence = { seenBy: 'a1', lastHeard: {}, lastSeenAt: { b1: at(0) }, maintenanceAt: at(-5) }
+  expect(stallsDuring({ ...fence, spec: { ...spec, evidence } }, [stall(-20), stall(-4)])).toEqual([stall(-4)])
+})
+
 test('without a last sign of life in the Fence, the downtime is marked as a lower bound', () => {
   const fence = lostFence([{ state: 'running' }])
   const { evidence: _evidence, ...spec } = fence.spec

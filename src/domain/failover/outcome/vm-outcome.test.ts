@@ -118,3 +118,12 @@ test('a VM that was off long before the loss is listed only if its start fails, 
   expect(endedAt(-300, pending)).toMatchObject({ state: 'down', lastSeenAt: at(-300) })
   expect([endedAt(-30)?.downSeconds, endedAt(2)?.downSeconds]).toEqual([44, 14])
 })
+
+test('a VM that was off before a drill began adds no downtime to it', () => {
+  const downSeconds = (second: number) => {
+    const { spec, ...fence } = lostFence([{ state: 'ordered', endedAt: at(second) }])
+    const evidence = { seenBy: 'a1', lastHeard: {}, lastSeenAt: { b1: at(0) }, maintenanceAt: at(-10) }
+    return follow([500, { fence: { ...fence, spec: { ...spec, evidence } }, live: running }])?.downSeconds
+  }
+  expect([downSeconds(-30), downSeconds(-10)]).toEqual([undefined, 24])
+})
