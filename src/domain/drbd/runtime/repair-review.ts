@@ -52,7 +52,7 @@ export function reviewRepair(volume: UpVolume, volumes: Volumes, facts: RepairFa
   const accusations = nextAccusations({ ...saved, accused: accusedInFull(known, unaccused, nowMs) }, reading)
   const suspects = suspectPeers(resource, accusations.accused, (peer) => reportOf(peer)?.ends)
   const suspicion = nextSuspicion(saved.suspicion, reading, (peer) => suspects.has(peer) || volume.suspects.has(peer))
-  const stalls = nextStalls(volume.stalls, resource, nowMs)
+  const stalls = nextStalls(volume.stalls, reading)
   const source = resource.connections.find(({ peer }) => !suspects.has(peer) && reportOf(peer)?.ends.some(isCurrentReplica))
   const change = {
     ...accusations,

@@ -8,7 +8,7 @@ const withB1 = (b1: End, own: Parameters<typeof volumeWith>[1] = {}) => volumeWi
 const stuck = withB1({ replicationState: 'WFBitMapT' }, { disk: 'Outdated' })
 const marked = withB1({ outOfSyncKib: 64 })
 const after = (...readings: readonly (readonly [Resource, number])[]): Stalls =>
-  readings.reduce<Stalls>((stalls, [resource, nowMs]) => nextStalls(stalls, resource, nowMs), new Map())
+  readings.reduce<Stalls>((stalls, [resource, nowMs]) => nextStalls(stalls, repairReading('a1', resource, { nowMs })), new Map())
 const reconnects = (resource: Resource, nowMs: number, stalls = after([resource, 0])) =>
   planReconnect(resource, stalls, nowMs) !== undefined
 
@@ -20,6 +20,14 @@ test.each([
   ['is Inconsistent without a resync', withB1({}, { disk: 'Inconsistent' })],
 ])('a replica that %s reconnects after ten seconds', (_, resource) => {
   expect([reconnects(resource, 9_999), reconnects(resource, 10_000)]).toEqual([false, true])
+})
+
+test('a Primary reconnects after ten seconds if only its peer is connected', () => {
+  const frozen = withB1(AWAY, { role: 'Primary', isFrozen: true })
+  const beside = (isConnected: boolean) => nextStalls(new Map(), repairReading('a1', frozen, { said: { b1: { isConnected } } }))
+  expect([reconnects(frozen, 9_999, beside(true)), reconnects(frozen, 10_000, beside(true))]).toEqual([false, true])
+  expect(reconnects(frozen, 10_000, beside(false))).toBe(false)
+  expect(nextStalls(beside(true), repairReading('a1', withB1(WRITER, { role: 'Primary' }))).size).toBe(0)
 })
 
 test.each([

@@ -10,16 +10,17 @@ import {
   type Resource,
 } from '../model.ts'
 import { STALLED_AFTER_MS } from '../times.ts'
-import { isNew, type RepairReading } from './suspicion.ts'
+import { endTo, isNew, type RepairReading } from './suspicion.ts'
 
 /** One connection that is not in sync. None of this is saved. */
 export interface Stall {
   /**
    * - `stuck`: a new handshake ends it.
+   * - `half-open`: only the peer is connected. A new handshake ends that too.
    * - `marked`: both are UpToDate, but blocks are marked. A handshake would erase the marks, and leave the difference.
    * - `retrying`: it was stuck, and has not been in sync since.
    */
-  readonly kind: 'stuck' | 'marked' | 'retrying'
+  readonly kind: 'stuck' | 'half-open' | 'marked' | 'retrying'
   readonly sinceMs: number
   /** How long it was stuck before the last reconnect. */
   readonly waitedMs: number
@@ -29,6 +30,12 @@ export type Stalls = ReadonlyMap<string, Stall>
 
 const isIn = ({ volumes }: Connection, ...states: readonly string[]): boolean =>
   volumes.some(({ replicationState }) => states.includes(replicationState))
+
+type StallReading = Pick<RepairReading, 'resource' | 'self' | 'reportOf' | 'nowMs'>
+
+/** With two Primaries, the reconnect of a replica can be committed at that end only. The Primary then stays frozen. */
+const isHalfOpen = ({ peer, connectionState }: Connection, { resource, self, reportOf }: StallReading): boolean =>
+  resource.role === 'Primary' && connectionState === 'Connecting' && endTo(reportOf(peer), self)?.isConnected === true
 
 function isStuck(resource: Resource, connection: Connection): boolean {
   if (connection.connectionState !== 'Connected' || isDisklessPeer(connection)) return false
@@ -44,15 +51,17 @@ function isStuck(resource: Resource, connection: Connection): boolean {
   return hasDisk(resource, 'UpToDate') && (hasDisk(connection, 'Consistent') || isLeftIncomplete) && isAllConnected(resource)
 }
 
-export function nextStalls(before: Stalls, resource: Resource, nowMs: number): Stalls {
+export function nextStalls(before: Stalls, reading: StallReading): Stalls {
+  const { resource, nowMs } = reading
   const stalls = new Map<string, Stall>()
   for (const connection of resource.connections) {
     const known = before.get(connection.peer)
     const isInSync = hasDisk(resource, 'UpToDate') && isConnectedUpToDate(connection)
     const isMarked = isInSync && isIn(connection, 'Established') && markedKib(connection) > 0
     const hasProgress = isInSync || isIn(connection, 'SyncSource', 'SyncTarget', 'PausedSyncS', 'PausedSyncT')
-    const isRetrying = known !== undefined && known.kind !== 'marked' && !(hasProgress && !hasDisk(resource, 'Inconsistent'))
-    const kind = isStuck(resource, connection) ? 'stuck' : isMarked ? 'marked' : isRetrying ? 'retrying' : undefined
+    const isRetrying = (known?.kind === 'stuck' || known?.kind === 'retrying') && !(hasProgress && !hasDisk(resource, 'Inconsistent'))
+    const otherwise = isHalfOpen(connection, reading) ? 'half-open' : isMarked ? 'marked' : isRetrying ? 'retrying' : undefined
+    const kind = isStuck(resource, connection) ? 'stuck' : otherwise
     if (kind === undefined) continue
     const waitedMs = known?.kind === 'stuck' ? nowMs - known.sinceMs : (known?.waitedMs ?? 0)
     stalls.set(connection.peer, kind === known?.kind ? known : { kind, sinceMs: nowMs, waitedMs })
@@ -62,7 +71,7 @@ export function nextStalls(before: Stalls, resource: Resource, nowMs: number): S
 
 /** Each further attempt gets twice the time, so the exchange of a very large bitmap still ends. */
 export const needsReconnect = (stall: Stall | undefined, nowMs: number): boolean =>
-  stall?.kind === 'stuck' && nowMs - stall.sinceMs >= Math.max(STALLED_AFTER_MS, 2 * stall.waitedMs)
+  (stall?.kind === 'stuck' || stall?.kind === 'half-open') && nowMs - stall.sinceMs >= Math.max(STALLED_AFTER_MS, 2 * stall.waitedMs)
 
 /** It is stuck again after a reconnect, or no reconnect was possible. */
 export const isStuckForGood = (stall: Stall | undefined, nowMs: number): boolean =>
