@@ -146,6 +146,20 @@ describe('with three replicas, a VM on a resync target', () => {
   })
 })
 
+test('a VM on a resync target is restarted after a short cut, because DRBD would drop its pending write', async () => {
+  const site = await siteOf([
+    { home: 'a1', replicas: ['a1', 'b1'] },
+    { home: 'a1', replicas: ['a2', 'b2'] },
+  ])
+  await replaceDisk(site, 'a1')
+  site.beginEvent()
+  site.apply({ kind: 'cut', from: 'a', to: 'b', isOneWay: false })
+  await site.wait(2_500)
+  site.apply({ kind: 'heal' })
+  await site.wait(15_000)
+  expect(site.harm([])).toMatchObject({ violations: [], down: 0, killed: 1 })
+})
+
 test('the source of a migration continues when the diskless target is lost just after its attach', async () => {
   const site = await siteOf([{ home: 'a2', replicas: ['a1', 'b1'] }])
   await site.wait(5_000)
@@ -154,6 +168,21 @@ test('the source of a migration continues when the diskless target is lost just 
   site.apply({ kind: 'power-off', target: 'b' })
   await site.wait(90_000)
   expect(site.writers).toEqual([inRoom('a')])
+})
+
+test('the source of a migration writes again after a short cut that leaves its connection half open', async () => {
+  const volumes = Array.from({ length: 4 }, () => ({ home: 'b1', replicas: ['a1', 'b1'] }))
+  const site = await siteOf(volumes, { hasReconnectRaces: true, pingMs: 100 })
+  const halfOpen = () => site.world.volumes.flatMap(({ sides }) => sides.flatMap(({ ends }) => ends.filter((end) => end.isHalfOpen)))
+  for (const vm of volumes.keys()) site.apply({ kind: 'migrate', vm, to: 'a2' })
+  await site.wait(750)
+  site.apply({ kind: 'cut', from: 'a', to: 'b', isOneWay: false })
+  await site.wait(500)
+  site.apply({ kind: 'heal' })
+  await site.wait(5_000)
+  expect(halfOpen()).not.toEqual([])
+  await site.wait(15_000)
+  expect([halfOpen(), site.harm([])]).toMatchObject([[], { violations: [], down: 0 }])
 })
 
 test('nothing is copied if the agents were upgraded while a replica was away, and one of them misses its resync', async () => {

@@ -135,6 +135,18 @@ describe('containment by process group', () => {
     expect(containment.hasPausedVolumes()).toBe(false)
   })
 
+  test('kills only the pods of a volume that asks for it', async () => {
+    const [doomed, other] = [startPod(UID), startPod('second')]
+    makePod(UID, 'volumes', 'pv-2')
+    writeFileSync(join(podDirectory(UID), 'volumes/kubernetes.io~csi/pv-2/vol_data.json'), '{"volumeHandle":"pvc-2/0"}')
+    let kills = 0
+    const containment = containmentOf({ pausedVolumes: () => [{ resource: 'pvc-2', minors: [1002], onKilled: () => void kills++ }] })
+    await writes(doomed)
+    expect([await containment.pauseVolumeUsers(() => true), kills]).toEqual([[], 1])
+    await expect.poll(() => containment.pods.alive()).toEqual(['second'])
+    await writes(other)
+  })
+
   test('finds the pods that have processes, including paused ones', async () => {
     const file = startPod(UID)
     await writes(file)

@@ -85,7 +85,9 @@ export class Containment {
   /** Applies `pausedVolumes`. The protocol does not rely on this pause, so its failure never causes a reset. */
   pauseVolumeUsers(mayResume: () => boolean): Promise<readonly Unverified[]> {
     const isFree = (): boolean => this.#state === 'free'
-    const pass = this.#pass(async () => (isFree() ? this.pods.pauseVolumeUsers(() => isFree() && mayResume()) : []))
+    const pass = this.#pass(async () =>
+      isFree() ? this.pods.pauseVolumeUsers(() => isFree() && mayResume()) : this.pods.killVolumeUsers(),
+    )
     return pass.catch((error: unknown) => [{ podUid: 'node', reason: String(error) }])
   }
 

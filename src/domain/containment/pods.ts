@@ -20,8 +20,8 @@ export interface PodsOptions extends Pick<Clock, 'sleep'> {
   readonly mayKeepHeldMounts?: () => boolean
   /** Called at each look at an unfinished kill that finds all pods paused and no volume open. */
   readonly onPausedForKill?: () => void
-  /** Volumes whose pods must be paused although this node has a permit. */
-  readonly pausedVolumes?: () => readonly DrbdVolume[]
+  /** Volumes whose pods must be paused although this node has a permit. Those with `onKilled` ask for their kill too. */
+  readonly pausedVolumes?: () => readonly (DrbdVolume & { readonly onKilled?: () => void })[]
 }
 
 const NOTICE_EACH = 10
@@ -101,9 +101,20 @@ export class Pods {
     const released = found.filter((workload) => this.#pausedForVolume.has(workload.podUid) && !users.includes(workload))
     this.#pausedForVolume = new Set([...users, ...released].map(({ podUid }) => podUid))
     const running = await pauseAll(this.#control, users)
+    const unkilled = await this.killVolumeUsers()
     const { isResumed, failed } = await resumeAll(this.#control, released, mayResume)
     if (isResumed && failed.length === 0) for (const { podUid } of released) this.#pausedForVolume.delete(podUid)
-    return [...running.filter(({ waitsFor }) => waitsFor === undefined), ...failed]
+    return [...running.filter(({ waitsFor }) => waitsFor === undefined), ...unkilled, ...failed]
+  }
+
+  /** A task that waits for its I/O runs no user code after the signal, so its end is not awaited. */
+  async killVolumeUsers(): Promise<readonly Unverified[]> {
+    const volumes = this.#options.pausedVolumes?.().filter(({ onKilled }) => onKilled !== undefined) ?? []
+    if (volumes.length === 0) return []
+    const [found] = await Promise.all([this.#host.workloads(), this.#control.survey()])
+    const failed = await collect(await this.#host.usersOf(volumes, found), (user) => this.#control.kill(user).then(() => undefined))
+    if (failed.length === 0) for (const { onKilled } of volumes) onKilled?.()
+    return failed
   }
 
   /** Call it at every check while nothing is contained. It reads pods and volumes now and then, so that none can hide later. */

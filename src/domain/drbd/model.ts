@@ -138,6 +138,8 @@ export interface Resource {
   readonly suspended: Suspended
   /** After `secondary --force` until the last opener has closed the device: somebody still holds it open. */
   readonly forceIoFailures: boolean
+  /** It has no UpToDate data, and holds requests that it accepted before that. */
+  readonly hasStrandedRequests?: true
   readonly volumes: readonly Volume[]
   readonly connections: readonly Connection[]
   /** How often events2 reported a local disk as Inconsistent. */

@@ -96,7 +96,8 @@ export class Containing {
       this.#volumePauseAtMs = nowMs() + CHECK_INTERVAL_MS
       const text = JSON.stringify(failures)
       if (text !== this.#loggedVolumeFailures)
-        for (const { podUid, reason } of failures) log.error({ podUid }, `cannot pause or resume the pod of a thawed volume: ${reason}`)
+        for (const { podUid, reason } of failures)
+          log.error({ podUid }, `cannot pause, kill or resume the pod of a thawed volume: ${reason}`)
       this.#loggedVolumeFailures = text
     })
   }

@@ -17,6 +17,13 @@ const cutLines = fixture('cut.events2-9.22.txt').trimEnd().split('\n')
 const AT = '2026-11-23T06:32:36.365594+00:00'
 
 describe('status', () => {
+  test('requests are stranded only if they are pending while the resource has no data', () => {
+    const frozen = fixture('frozen-primary.status-9.22.txt')
+    const withoutData = frozen.replace('"suspended-no-data": false', '"suspended-no-data": true')
+    const texts = [frozen, withoutData, withoutData.replace('"upper-pending": 4', '"upper-pending": 0')]
+    expect(texts.map((text) => parseStatus(text)[0]?.hasStrandedRequests)).toEqual([undefined, true, undefined])
+  })
+
   test('parses to the same model for drbd-utils 9.22 and 9.34', () => {
     const [first, ...others] = parseStatus(fixture('healthy.status-9.22.txt'))
     expect(first).toEqual({

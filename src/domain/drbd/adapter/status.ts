@@ -41,7 +41,8 @@ function readResource(json: JsonReader): Resource {
     fencing: json.boolean('suspended-fencing'),
     quorum: json.boolean('suspended-quorum'),
   }
-  const volumes = refuseTwins('status', `${json.path}.devices`, json.allObjects('devices').map(readVolume), ({ volume }) => volume)
+  const devices = json.allObjects('devices')
+  const volumes = refuseTwins('status', `${json.path}.devices`, devices.map(readVolume), ({ volume }) => volume)
   const connections = json.allObjects('connections').map(readConnection)
   refuseTwins('status', `${json.path}.connections`, connections, ({ peerNodeId }) => peerNodeId)
   refuseTwins('status', `${json.path}.connections`, connections, ({ peer }) => peer)
@@ -50,6 +51,7 @@ function readResource(json: JsonReader): Resource {
     role: json.oneOf('role', roles),
     suspended,
     forceIoFailures: json.has('force-io-failures') && json.boolean('force-io-failures'),
+    ...(suspended.noData && devices.some((device) => (device.statistic('upper-pending') ?? 0) > 0) && { hasStrandedRequests: true }),
     volumes: volumes.toSorted(byVolume),
     connections: connections.toSorted(byPeerNodeId),
   }

@@ -8,7 +8,7 @@ import { entriesFor, type StorageEntry } from '../../../consensus/wire/storage-r
 import type { Env } from '../../env.ts'
 import type { KnownDrbd } from '../adapter/drbdsetup.ts'
 import { type FreezeJudgement, isFreezing, judgeFreezeMode } from '../volume/freeze-mode.ts'
-import { frozenWriter } from '../volume/frozen-writers.ts'
+import { frozenWriter, nextKill } from '../volume/frozen-writers.ts'
 import { isSameMemory, remember } from '../volume/memory.ts'
 import { type Connection, isAllConnected, isSameData } from '../model.ts'
 import { keepStatements, steadyAfter } from '../volume/freeze-statements.ts'
@@ -66,9 +66,10 @@ export class VolumeReview {
     this.learnedAtMs = options.nowMs()
   }
 
-  /** Records whether a Primary waits for a replica, and whether its pods must be paused. It needs the memory from before the reading. */
+  /** Records whether a Primary waits for a replica, and whether its pods must be paused or killed. It needs the memory from before the reading. */
   writer(volume: UpVolume): void {
     const { resource, shown, saved } = volume
+    volume.kill = nextKill(volume.kill, resource)
     if (!saved.frozen && (resource.role !== 'Primary' || isAllConnected(resource))) return
     const { volumes } = this.#options
     const mayContinueWithout = (peer: string): boolean => this.#mayContinueWithout(volume, peer)

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest'
+import { AWAY, volumeWith } from '../../../../test/support/repair-readings.ts'
 import { recordedStatus, remembered } from '../../../../test/support/survivor-views.ts'
-import { type FrozenWriter, frozenWriter, type WriterReading } from './frozen-writers.ts'
+import { type FrozenWriter, frozenWriter, nextKill, type WriterReading } from './frozen-writers.ts'
 import type { Resource } from '../model.ts'
 
 const lost = recordedStatus('lost-peer')
@@ -60,4 +61,17 @@ test('a writer that was never frozen is not paused', () => {
 
 test('a Secondary is never a frozen writer', () => {
   expect(after(undefined, { ...primary({}), role: 'Secondary' }, justConnected)).toBeUndefined()
+})
+
+test('a resync target that loses its source with pending requests is killed once, also after the reconnect', () => {
+  const stranded = volumeWith({ b1: AWAY }, { role: 'Primary', disk: 'Inconsistent', hasStrandedRequests: true })
+  const connected = volumeWith({ b1: {} }, { role: 'Primary', disk: 'Inconsistent' })
+  expect([nextKill(undefined, stranded), nextKill('due', connected)]).toEqual(['due', 'due'])
+  expect([nextKill('done', stranded), nextKill('done', connected)]).toEqual(['done', undefined])
+})
+
+test('an idle writer is not killed, nor is a diskless one, whose writes DRBD sends again', () => {
+  const idle = volumeWith({ b1: AWAY }, { role: 'Primary', disk: 'Inconsistent' })
+  const diskless = volumeWith({ b1: AWAY }, { role: 'Primary', disk: 'Diskless', hasStrandedRequests: true })
+  expect([nextKill(undefined, idle), nextKill(undefined, diskless)]).toEqual([undefined, undefined])
 })

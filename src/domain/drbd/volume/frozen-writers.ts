@@ -5,7 +5,8 @@
  * acknowledge writes alone, while the other room relies on its being frozen. So the agent pauses the volume's pods from the moment when
  * both suspensions meet, and after any thaw that it did not cause.
  *
- * DRBD itself thaws a Primary that is the target of a resync. Its pods are paused as soon as it loses a replica.
+ * DRBD itself thaws a Primary that is the target of a resync. Its pods are paused as soon as it loses a replica. If that was
+ * its last source, DRBD later acknowledges its pending writes without sending them, and the resync overwrites them. So its pods are killed.
  */
 import { isFreezing, staysFrozen } from './freeze-mode.ts'
 import type { ReplicaMemory } from './memory.ts'
@@ -55,4 +56,12 @@ export function frozenWriter(before: FrozenWriter | undefined, reading: WriterRe
   const peers = [...new Set([...(before?.peers.filter(isStillLost) ?? []), ...lost])]
   if (peers.length === 0 || (!suspended.fencing && peers.every(mayContinueWithout))) return undefined
   return { peers, isPaused: isIncomplete || suspended.user || !suspended.fencing }
+}
+
+/** Each loss of the last source orders one kill. The order outlasts the reconnect, at which DRBD acknowledges the writes. */
+export type Kill = 'due' | 'done' | undefined
+
+export function nextKill(before: Kill, resource: Resource): Kill {
+  if (resource.hasStrandedRequests === true && hasDisk(resource, 'Inconsistent')) return before ?? 'due'
+  return before === 'due' ? before : undefined
 }

@@ -3,7 +3,17 @@ import type { KnownDrbd, DrbdSnapshot } from '../../../domain/drbd/adapter/drbds
 import { NewConnections } from '../../../domain/drbd/adapter/new-connections.ts'
 import { type Connection, type PeerSignals, type PeerVolume, type Resource, reusing, type Signals } from '../../../domain/drbd/model.ts'
 import type { ShownResource } from '../../../domain/drbd/adapter/show.ts'
-import { allowsTwoPrimaries, endTo, hasQuorum, linkedPeer, type Mesh, type MeshEnd, type MeshSide, meshSideOn } from '../world/mesh.ts'
+import {
+  allowsTwoPrimaries,
+  endTo,
+  hasDoomedWrite,
+  hasQuorum,
+  linkedPeer,
+  type Mesh,
+  type MeshEnd,
+  type MeshSide,
+  meshSideOn,
+} from '../world/mesh.ts'
 import type { SimNode, World } from '../world/world.ts'
 
 /** Options are read less often than the status, so the two may disagree. */
@@ -89,6 +99,7 @@ function resourceOf(world: World, mesh: Mesh, side: MeshSide, earlier: Earlier |
     role: side.isPrimary ? 'Primary' : 'Secondary',
     suspended: { user: side.isSuspended, noData: false, fencing: side.isFrozen, quorum: side.isPrimary && !isQuorate },
     forceIoFailures: false,
+    ...(hasDoomedWrite(mesh, side) && { hasStrandedRequests: true }),
     resyncs: side.resyncs,
     volumes: [{ volume: 0, minor: mesh.minor, diskState, isClient, hasQuorum: isQuorate }],
     connections: side.ends.map((end) => {

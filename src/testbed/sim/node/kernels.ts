@@ -1,18 +1,21 @@
 /** Simulated kernels: DRBD's timers, and one write per running VM and turn. */
 import { recordConfirmations } from '../observer/confirmed.ts'
+import { allow } from '../observer/exceptions.ts'
 import { recordHistory, TURN_MS } from '../observer/history.ts'
 import { checkStalls } from '../observer/stalls.ts'
 import { violateFor } from '../observer/violations.ts'
 import { checkStaleRead, checkWriters, isFencedInTruth } from '../observer/writers.ts'
 import { liveCopy } from '../world/copies.ts'
 import { isAwake, storagePasses } from '../world/links.ts'
-import { writeToMesh, type Mesh, type MeshSide } from '../world/mesh.ts'
+import { hasDoomedWrite, type Mesh, type MeshSide, meshSideOn, writeToMesh } from '../world/mesh.ts'
 import { disksOf } from '../world/volumes.ts'
-import type { World } from '../world/world.ts'
+import type { Copy, World } from '../world/world.ts'
 import { turnMeshes } from './linstor.ts'
 
 /** DRBD with ping-int 1: a lost peer is noticed well within the detection. */
 const PING_TIMEOUT_SHARE = 0.57
+/** The time in which a healthy agent sees a change of DRBD, and stops a pod. */
+const REACTION_MS = 300
 
 export function startKernels(world: World): void {
   const { timeline, options } = world
@@ -31,10 +34,12 @@ export function startKernels(world: World): void {
           `${volume.name}: a write that was acknowledged is on ${world.nodes[side.node]?.name} no more`,
         )
     },
-    erased: (volume: Mesh, side: { readonly node: number }) => {
+    erased: (volume: Mesh, side: MeshSide) => {
       const copy = liveCopy(world, volume.vm, side.node)
+      if (copy && hasDoomedWrite(volume, side)) copy.doomedAtMs ??= timeline.nowMs
+      if (copy && isDoomedUnseen(world, copy)) allow(world, 'droppedWrite')
       // A paused guest never sees the acknowledgement unless it resumes.
-      if (copy?.state === 'paused') copy.hasErased = true
+      else if (copy?.state === 'paused') copy.hasErased = true
       else if (copy) events.lost(volume, side)
     },
     staleRead: (volume: Mesh, replica: MeshSide) => checkStaleRead(world, volume, replica),
@@ -52,6 +57,7 @@ export function startKernels(world: World): void {
     events.nowMs = timeline.nowMs
     turnMeshes(world, events)
     for (const copy of world.copies) {
+      if (disksOf(world, copy.vm).some((disk) => hasDoomedWriteOn(disk, copy.node))) copy.doomedAtMs ??= timeline.nowMs
       if (copy.state !== 'running' || !isAwake(world, world.nodes[copy.node])) continue
       // A VM stalls as long as one of its disks does, but the others still take writes.
       const acknowledged = disksOf(world, copy.vm).map((disk) => writeToMesh(disk, copy.node, wireOf(copy.node)))
@@ -68,3 +74,15 @@ export function startKernels(world: World): void {
 
 /** A fenced node's writes are not binding, even if a later epoch fences its peer too. */
 const isSurvivorOf = (world: World, node: number, peer: number): boolean => isFencedInTruth(world, peer) && !isFencedInTruth(world, node)
+
+function hasDoomedWriteOn(mesh: Mesh, node: number): boolean {
+  const side = meshSideOn(mesh, node)
+  return side !== undefined && hasDoomedWrite(mesh, side)
+}
+
+/** Its agent had no chance to kill it before DRBD reconnected. */
+function isDoomedUnseen({ nodes, timeline }: World, { node, doomedAtMs }: Copy): boolean {
+  const { wellSinceMs = Infinity, stuckReadsUntilMs = 0, stuckUntilMs = 0, state } = nodes[node] ?? {}
+  const ableSinceMs = Math.max(doomedAtMs ?? -Infinity, wellSinceMs, stuckReadsUntilMs, stuckUntilMs)
+  return doomedAtMs !== undefined && (timeline.nowMs - ableSinceMs < REACTION_MS || state?.brakes.isDryRun === true)
+}

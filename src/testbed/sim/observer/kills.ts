@@ -2,6 +2,7 @@
 import { hasConsented, wantsFence } from '../../../consensus/protocol/consent.ts'
 import { memberOf } from '../../../consensus/protocol/membership.ts'
 import type { Copy, ResetCause, SimNode, World } from '../world/world.ts'
+import { allow } from './exceptions.ts'
 import { violate } from './violations.ts'
 import { checkNoWriterLeft } from './writers.ts'
 
@@ -37,8 +38,9 @@ export function checkKillOrder(world: World, node: SimNode): void {
 
 export function checkKilled(world: World, copy: Copy, why: string): void {
   const node = world.nodes[copy.node]
-  if (node && why === 'contained' && !node.isKillOrdered)
-    violate(world, 'killed unfenced', `vm${copy.vm} was killed on ${node.name} without an order`)
+  if (!node || why !== 'contained' || node.isKillOrdered) return
+  if (copy.doomedAtMs !== undefined) allow(world, 'doomedWriter')
+  else violate(world, 'killed unfenced', `vm${copy.vm} was killed on ${node.name} without an order`)
 }
 
 /** The wait for the record of the reason, with a margin. */

@@ -31,7 +31,7 @@ export function runMeshCommand(mesh: Mesh, side: MeshSide, command: DrbdCommand,
   switch (command.kind) {
     case 'disconnect-force':
       if (end?.connection === 'Connected') loseEnd(mesh, side, end, nobody)
-      if (end) end.connection = 'StandAlone'
+      if (end) Object.assign(end, { connection: 'StandAlone', isHalfOpen: false })
       return end !== undefined
     case 'disconnect':
       return leaveMesh(mesh, side, command.peerNodeId)
@@ -115,6 +115,7 @@ export function rebootMesh(mesh: Mesh, node: number): boolean {
     end.isSkipped = false
     end.isBlocked = false
     end.isPaused = false
+    end.isHalfOpen = false
     end.connection = 'Connecting'
     end.silentSinceMs = Infinity
   }

@@ -5,6 +5,7 @@ import {
   feedOf,
   hasGap,
   isReadByWriter,
+  hasDoomedWrite,
   linkedPeer,
   linkedPeers,
   type Mesh,
@@ -74,6 +75,7 @@ function watch(mesh: Mesh, side: MeshSide, end: MeshEnd, events: MeshEvents): vo
     end.isPeerIncomplete = peer?.disk === 'Inconsistent'
     return
   }
+  if (isPassing && meshSideOn(mesh, end.peer)?.ends.some(({ peer, isHalfOpen }) => peer === side.node && isHalfOpen === true)) return
   if (end.silentSinceMs === Infinity) end.silentSinceMs = events.nowMs
   // If the path works, the peer's kernel reports the disconnect.
   if (isPassing) {
@@ -139,6 +141,13 @@ function meet(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): void {
     mesh.changes += 1
     return
   }
+  atA.isHalfOpen = failsToCommit(mesh, a, b)
+  atB.isHalfOpen = failsToCommit(mesh, b, a)
+  if (atA.isHalfOpen || atB.isHalfOpen) {
+    Object.assign(atA.isHalfOpen ? atB : atA, { connection: 'Connected', silentSinceMs: Infinity })
+    mesh.changes += 1
+    return
+  }
   const isOfDisks = a.disk !== 'Diskless' && b.disk !== 'Diskless'
   if (isOfDisks ? !joinDisks(mesh, a, b, events) : !fits(mesh, a, b) || !fits(mesh, b, a)) return
   mesh.changes += 1
@@ -177,6 +186,14 @@ function meet(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): void {
     if (isInTime && other.missesNextWrite !== true) signalOn(mesh, side, end, 'returnedInTime')
   }
 }
+
+/** Seen on DRBD 9.3.3: the handshake shows a second Primary that this one does not reach, so it should outdate its disk, and cannot. */
+const failsToCommit = (mesh: Mesh, side: MeshSide, replica: MeshSide): boolean =>
+  mesh.hasReconnectRaces === true &&
+  side.isPrimary &&
+  side.disk === 'UpToDate' &&
+  !replica.isPrimary &&
+  linkedPeers(mesh, replica).some((other) => other.isPrimary && !linkedPeers(mesh, side).includes(other))
 
 const isIncomplete = ({ disk }: MeshSide): boolean => disk === 'Inconsistent' || disk === 'Diskless'
 
@@ -244,9 +261,10 @@ function joinDisks(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): bo
     clearMarks(a, b)
     return true
   }
-  if (target.isPrimary && target.isHanging && target.disk !== 'Inconsistent') {
-    // Seen: the frozen Primary is thawed, its write acknowledged, and then erased.
+  if (target.isPrimary && target.isHanging && (target.disk !== 'Inconsistent' || hasDoomedWrite(mesh, target))) {
+    // Seen: the frozen Primary is thawed, its write acknowledged, and then erased. DRBD sends no write again if a resync begins.
     events.erased(mesh, target)
+    target.isHanging = false
   }
   target.disk = 'Inconsistent'
   target.syncedAtMs = Math.max(target.syncedAtMs, events.nowMs + events.resyncMs())

@@ -37,6 +37,8 @@ export interface MeshEnd {
   skippedAtMs: number
   /** DRBD has prepared a resync and never begun it, so it shows the peer as Consistent until they reconnect. */
   isStranded?: boolean
+  /** Only the peer has completed the handshake. This end stays Connecting until one of them disconnects. */
+  isHalfOpen?: boolean
   /** Since when a split brain keeps the two apart; otherwise Infinity. */
   splitAtMs: number
   /** Who ordered it to discard its data at the next connection. */
@@ -289,6 +291,13 @@ export function feedOf(mesh: Mesh, side: MeshSide): MeshSide | undefined {
   }
   return undefined
 }
+
+/** A writer on a resync target has noticed the loss of its last source, and a write hangs. */
+export const hasDoomedWrite = (mesh: Mesh, side: MeshSide): boolean =>
+  side.isHanging &&
+  side.disk === 'Inconsistent' &&
+  side.ends.some((end) => end.isLocked && end.connection !== 'Connected') &&
+  !side.ends.some((end) => end.connection === 'Connected' && meshSideOn(mesh, end.peer)?.disk === 'UpToDate')
 
 /** Counts replicas. Diskless nodes break an exact tie. */
 export function hasQuorum(mesh: Mesh, side: MeshSide): boolean {

@@ -146,6 +146,8 @@ export interface Copy {
   opensAs: 'ordered' | 'other' | undefined
   /** An acknowledged write was erased while it was paused. */
   hasErased: boolean
+  /** Since when it has had a write that DRBD will acknowledge and drop. */
+  doomedAtMs?: number
   /** The agent pauses it in place of DRBD's freeze, which a snapshot has lifted. */
   isPausedForVolume?: boolean
   /** When a write was last acknowledged to it, true ms. */
