@@ -112,7 +112,10 @@ export class Pods {
     const volumes = this.#options.pausedVolumes?.().filter(({ onKilled }) => onKilled !== undefined) ?? []
     if (volumes.length === 0) return []
     const [found] = await Promise.all([this.#host.workloads(), this.#control.survey()])
-    const failed = await collect(await this.#host.usersOf(volumes, found), (user) => this.#control.kill(user).then(() => undefined))
+    const users = await this.#host.usersOf(volumes, found)
+    // A kill leaves the pod's cgroup frozen.
+    for (const { podUid } of users) this.#pausedForVolume.add(podUid)
+    const failed = await collect(users, (user) => this.#control.kill(user).then(() => undefined))
     if (failed.length === 0) for (const { onKilled } of volumes) onKilled?.()
     return failed
   }

@@ -74,14 +74,28 @@ describe('a diskless writer that has lost the replica a1 after 20 s', () => {
   const DETACHED = says({ repair: { isUnready: true }, isDetached: true })
   const keptOut = (
     a1: readonly StorageEntry[] | undefined,
-    { peers = ['a1', 'b1'], b1 = {}, fencing = true, heardAtMs = 19_000, nowMs = 30_000 } = {},
+    { peers = ['a1', 'b1'], b1 = {}, fencing = true, heardAtMs = 19_000, firstReadAtMs = 0, nowMs = 30_000 } = {},
   ) => {
     const reports = { a1, b1: says({}) }
     const reportOf = (peer: string) => reports[peer] && { ends: reports[peer], receivedAtMs: 0 }
     const resource = volumeWith({ a1: AWAY, b1 })
     const saved = { mirrors: { peers, hasLostAll: false }, memory: remembered(['a1'], { lostAtMs: 20_000 }) }
-    return [...unreadyReplicas({ ...resource, suspended: { ...resource.suspended, fencing } }, saved, reportOf, () => heardAtMs, nowMs)]
+    return [
+      ...unreadyReplicas(
+        { ...resource, suspended: { ...resource.suspended, fencing } },
+        saved,
+        reportOf,
+        () => heardAtMs,
+        firstReadAtMs,
+        nowMs,
+      ),
+    ]
   }
+
+  test('a restarted agent counts the silence from its own start', () => {
+    const restarted = { heardAtMs: Infinity, firstReadAtMs: 500_000 }
+    expect([510_000, 750_000].map((nowMs) => keptOut(undefined, { ...restarted, nowMs }))).toEqual([['a1'], []])
+  })
 
   test.each([
     ['has been silent since', keptOut(undefined)],

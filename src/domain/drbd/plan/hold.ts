@@ -62,12 +62,14 @@ export function heldPeers({ resource, shown, memory, isVoter, lastFence, reportO
  * finish that only after a timeout. If no complete replica is connected then, none has that generation. A rebooted disk is Consistent until
  * it has met another replica. Only the firewall holds these peers, so the hold ends without a command.
  * @param lastReportAtMs of that peer, however old. Infinity for a member that this process has never heard
+ * @param firstReadAtMs when this process first read DRBD. An earlier loss counts from then
  */
 export function unreadyReplicas(
   resource: Resource,
   { mirrors, memory }: Pick<SavedVolume, 'mirrors' | 'memory'>,
   reportOf: (peer: string) => PeerReport | undefined,
   lastReportAtMs: (peer: string) => number,
+  firstReadAtMs: number,
   nowMs: number,
 ): ReadonlySet<string> {
   // A generation is due only if the writer still had a replica when it lost one.
@@ -75,7 +77,7 @@ export function unreadyReplicas(
   const hasData = resource.connections.some(isConnectedUpToDate)
   const isUnready = ({ peer }: Connection): boolean => {
     const report = reportOf(peer)
-    const lostAtMs = memory?.get(peer)?.lostAtMs ?? nowMs
+    const lostAtMs = Math.max(memory?.get(peer)?.lostAtMs ?? nowMs, firstReadAtMs)
     // An agent that was silent before the connection was lost says nothing about its node.
     if (report === undefined) return lastReportAtMs(peer) > lostAtMs - REPORT_AGE_MS && (!hasData || nowMs - lostAtMs < MAX_HOLD_MS)
     const [end] = report.ends

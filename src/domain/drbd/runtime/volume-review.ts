@@ -126,7 +126,7 @@ export class VolumeReview {
     if (now === undefined || formatOf(now) < FORMAT_WITH_DISK_FLAGS) return
     const lastReportAtMs = (peer: string): number =>
       peers.last.get(peer as NodeId)?.receivedAtMs ?? (memberOf(now, peer as NodeId) ? Infinity : -Infinity)
-    volume.unready = unreadyReplicas(resource, volume.saved, reportOf, lastReportAtMs, nowMs)
+    volume.unready = unreadyReplicas(resource, volume.saved, reportOf, lastReportAtMs, volumes.firstReadAtMs, nowMs)
   }
 
   verdict(volume: UpVolume, membership: Membership): void {

@@ -75,3 +75,10 @@ test('an idle writer is not killed, nor is a diskless one, whose writes DRBD sen
   const diskless = volumeWith({ b1: AWAY }, { role: 'Primary', disk: 'Diskless', hasStrandedRequests: true })
   expect([nextKill(undefined, idle), nextKill(undefined, diskless)]).toEqual([undefined, undefined])
 })
+
+test('pending requests count only once DRBD has set the reads aside, and also on an Outdated disk', () => {
+  const own = { role: 'Primary', disk: 'Outdated', hasStrandedRequests: true } as const
+  const killAt = (connectionState: 'NetworkFailure' | 'Unconnected') =>
+    nextKill(undefined, volumeWith({ b1: { ...AWAY, connectionState } }, own))
+  expect([killAt('NetworkFailure'), killAt('Unconnected')]).toEqual([undefined, 'due'])
+})

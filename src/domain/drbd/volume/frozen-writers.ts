@@ -10,7 +10,7 @@
  */
 import { isFreezing, staysFrozen } from './freeze-mode.ts'
 import type { ReplicaMemory } from './memory.ts'
-import { type Connection, hasDisk, isDisklessPeer, isKnownBehind, type Resource } from '../model.ts'
+import { type Connection, type ConnectionState, hasDisk, isDisklessPeer, isKnownBehind, type Resource } from '../model.ts'
 import type { ShownResource } from '../adapter/show.ts'
 
 /** A Primary that must not write until these replicas return, or until this agent may continue without them. */
@@ -61,7 +61,11 @@ export function frozenWriter(before: FrozenWriter | undefined, reading: WriterRe
 /** Each loss of the last source orders one kill. The order outlasts the reconnect, at which DRBD acknowledges the writes. */
 export type Kill = 'due' | 'done' | undefined
 
+const CLEANED_UP: ReadonlySet<ConnectionState> = new Set(['StandAlone', 'Unconnected', 'Connecting', 'Connected'])
+
 export function nextKill(before: Kill, resource: Resource): Kill {
-  if (resource.hasStrandedRequests === true && hasDisk(resource, 'Inconsistent')) return before ?? 'due'
-  return before === 'due' ? before : undefined
+  const isTarget = hasDisk(resource, 'Inconsistent') || hasDisk(resource, 'Outdated')
+  if (resource.hasStrandedRequests !== true || !isTarget) return before === 'due' ? before : undefined
+  // DRBD retries reads, and stops counting them once it has cleaned up the lost connection.
+  return before ?? (resource.connections.every(({ connectionState }) => CLEANED_UP.has(connectionState)) ? 'due' : undefined)
 }

@@ -30,6 +30,13 @@ test('a Primary reconnects after ten seconds if only its peer is connected', () 
   expect(nextStalls(beside(true), repairReading('a1', withB1(WRITER, { role: 'Primary' }))).size).toBe(0)
 })
 
+test('a half-open connection waits ten seconds whatever the role, and keeps the patience of a stuck resync', () => {
+  const said = { b1: { isConnected: true } }
+  const halfOpen = nextStalls(after([stuck, 0]), repairReading('a1', withB1(AWAY), { said, nowMs: 600_000 }))
+  expect(reconnects(withB1(AWAY), 610_000, halfOpen)).toBe(true)
+  expect(nextStalls(halfOpen, repairReading('a1', withB1(AWAY))).get('b1')).toMatchObject({ kind: 'retrying', waitedMs: 600_000 })
+})
+
 test.each([
   ['a paused resync', withB1({ replicationState: 'PausedSyncT' }, { disk: 'Inconsistent' })],
   ['a resync from a third replica', volumeWith({ b1: {}, b2: { replicationState: 'SyncTarget' } }, { disk: 'Inconsistent' })],

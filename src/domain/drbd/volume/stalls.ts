@@ -33,9 +33,9 @@ const isIn = ({ volumes }: Connection, ...states: readonly string[]): boolean =>
 
 type StallReading = Pick<RepairReading, 'resource' | 'self' | 'reportOf' | 'nowMs'>
 
-/** With two Primaries, the reconnect of a replica can be committed at that end only. The Primary then stays frozen. */
-const isHalfOpen = ({ peer, connectionState }: Connection, { resource, self, reportOf }: StallReading): boolean =>
-  resource.role === 'Primary' && connectionState === 'Connecting' && endTo(reportOf(peer), self)?.isConnected === true
+/** With two Primaries, the reconnect of a replica can be committed at that end only. The other end then waits for ever. */
+const isHalfOpen = ({ peer, connectionState }: Connection, { self, reportOf }: StallReading): boolean =>
+  connectionState === 'Connecting' && endTo(reportOf(peer), self)?.isConnected === true
 
 function isStuck(resource: Resource, connection: Connection): boolean {
   if (connection.connectionState !== 'Connected' || isDisklessPeer(connection)) return false
@@ -59,7 +59,8 @@ export function nextStalls(before: Stalls, reading: StallReading): Stalls {
     const isInSync = hasDisk(resource, 'UpToDate') && isConnectedUpToDate(connection)
     const isMarked = isInSync && isIn(connection, 'Established') && markedKib(connection) > 0
     const hasProgress = isInSync || isIn(connection, 'SyncSource', 'SyncTarget', 'PausedSyncS', 'PausedSyncT')
-    const isRetrying = (known?.kind === 'stuck' || known?.kind === 'retrying') && !(hasProgress && !hasDisk(resource, 'Inconsistent'))
+    const wasStuck = known?.kind === 'half-open' ? known.waitedMs > 0 : known !== undefined && known.kind !== 'marked'
+    const isRetrying = wasStuck && !(hasProgress && !hasDisk(resource, 'Inconsistent'))
     const otherwise = isHalfOpen(connection, reading) ? 'half-open' : isMarked ? 'marked' : isRetrying ? 'retrying' : undefined
     const kind = isStuck(resource, connection) ? 'stuck' : otherwise
     if (kind === undefined) continue
@@ -70,8 +71,10 @@ export function nextStalls(before: Stalls, reading: StallReading): Stalls {
 }
 
 /** Each further attempt gets twice the time, so the exchange of a very large bitmap still ends. */
-export const needsReconnect = (stall: Stall | undefined, nowMs: number): boolean =>
-  (stall?.kind === 'stuck' || stall?.kind === 'half-open') && nowMs - stall.sinceMs >= Math.max(STALLED_AFTER_MS, 2 * stall.waitedMs)
+export function needsReconnect(stall: Stall | undefined, nowMs: number): boolean {
+  if (stall?.kind === 'half-open') return nowMs - stall.sinceMs >= STALLED_AFTER_MS
+  return stall?.kind === 'stuck' && nowMs - stall.sinceMs >= Math.max(STALLED_AFTER_MS, 2 * stall.waitedMs)
+}
 
 /** It is stuck again after a reconnect, or no reconnect was possible. */
 export const isStuckForGood = (stall: Stall | undefined, nowMs: number): boolean =>
