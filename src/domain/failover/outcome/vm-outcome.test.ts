@@ -112,6 +112,14 @@ test('the result of a drill does not change if a VM stops before the room has re
   expect(follow([500, { fence: empty, live: failed, survivors }])).toBeUndefined()
 })
 
+test('a VM whose start outlasts a call of virt-handler is starting, and one that KubeVirt refuses is down', () => {
+  const stateWith = (message: string) => {
+    const conditions = [{ type: 'Synchronized', status: 'False', reason: 'Synchronizing with the Domain failed.', message }]
+    return follow([90, { fence: ordered, live: liveOf(vmOf(), instanceOf({ phase: 'Scheduled', conditions })) }])?.state
+  }
+  expect(['SyncVMI: rpc error: code = DeadlineExceeded', 'no such disk'].map(stateWith)).toEqual(['starting', 'down'])
+})
+
 test('a VM that was off long before the loss is listed only if its start fails, and a recent stop counts from its own time', () => {
   const endedAt = (second: number, live = running) => follow([500, { fence: lostFence([{ state: 'ordered', endedAt: at(second) }]), live }])
   expect(endedAt(-300)).toBeUndefined()
