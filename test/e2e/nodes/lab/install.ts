@@ -60,7 +60,8 @@ export async function installByPage(lab: Lab): Promise<void> {
       : blockWith(part)
     appendFileSync(join(lab.cluster.keeper.directory, 'logs/install.log'), `$ ${part}\n${await type(`${command} ${more}`)}\n`)
   }
-  writeFileSync(join(folder, 'nodes.json'), JSON.stringify({ config }))
+  // The scenarios expect room A to win a cut, also where it has fewer nodes.
+  writeFileSync(join(folder, 'nodes.json'), JSON.stringify({ config, init: { preferredRoom: 'room-a' } }))
   await step('npm install --global')
   await step('check --pre')
   await step('helm install', `--values nodes.json ${PREVIOUS_CHECKOUT ? '' : CONTROL_PLANE}`)

@@ -34,9 +34,9 @@ export interface Lab {
 const MAX_WAIT_MS = 240_000
 const KUBEVIRT = {
   configuration: {
-    developerConfiguration: { useEmulation: true },
-    // The handlers have no certificates for each other, and the nodes have no SELinux.
-    migrations: { disableTLS: true, matchSELinuxLevelOnMigration: false },
+    developerConfiguration: { useEmulation: true, featureGates: ['HotplugVolumes'] },
+    // The handlers have no certificates for each other.
+    migrations: { disableTLS: true },
   },
   controllerFlags: [`--launcher-image=${LAUNCHER_IMAGE}`],
 }

@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { SECTOR_BYTES, type SharedDisk } from '../vm/disks.ts'
 import type { GuestRun, Records } from '../vm/records.ts'
 
-const POOL_BYTES = 128 * 1024 ** 2
+const POOL_BYTES = 256 * 1024 ** 2
 /** Each volume is the only logical volume of its own pool, so it starts at LVM's first extent. */
 const FIRST_EXTENT_BYTES = 1024 ** 2
 

@@ -40,7 +40,7 @@ async function prepareVolumesOn(lab: Lab, name: string, hasFreezeMode = HAS_FREE
 }
 
 /** The proofs with which the newest Fence moved the guests. */
-async function proofsOfGuests({ cluster }: Lab): Promise<readonly string[]> {
+export async function proofsOfGuests({ cluster }: Lab): Promise<readonly string[]> {
   const fences = await cluster.kubectl('get', 'fences', '--sort-by=.spec.epoch', '-o=jsonpath={.items[-1].status.workloads}')
   const workloads = JSON.parse(fences) as readonly { readonly namespace: string; readonly proof?: string }[]
   return workloads.filter(({ namespace }) => namespace === 'default').map(({ proof = 'none' }) => proof)

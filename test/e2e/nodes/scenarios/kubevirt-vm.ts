@@ -7,19 +7,25 @@ import type { Lab } from '../lab/real-nodes.ts'
 import { inSeconds, machinesIn, type NodeScenario, writingRuns } from './state.ts'
 import { onlyOn, unfenceAll, untilSchedulable } from './steps.ts'
 
-const GUEST = 'guest'
+export const GUEST = 'guest'
+
+export interface Instance extends VirtualMachineInstance {
+  readonly status: VirtualMachineInstance['status'] & {
+    readonly migrationState?: { readonly migrationUid: string; readonly startTimestamp?: string; readonly endTimestamp?: string }
+    readonly volumeStatus?: readonly { readonly name: string; readonly phase?: string }[]
+  }
+}
 
 const manifest = (name: string): string => join(import.meta.dirname, '../vm', name)
 
-export const instanceOf = ({ cluster }: Lab): Promise<VirtualMachineInstance> =>
-  cluster.client.get<VirtualMachineInstance>(vmisPath('default', GUEST))
+export const instanceOf = ({ cluster }: Lab): Promise<Instance> => cluster.client.get<Instance>(vmisPath('default', GUEST))
 
 async function runningOn(lab: Lab): Promise<string | undefined> {
   const { status } = await instanceOf(lab)
   return status.phase === 'Running' && writingRuns(lab).length === 1 ? status.nodeName : undefined
 }
 
-const untilRunningOn = (lab: Lab, ...nodes: readonly string[]): Promise<number> =>
+export const untilRunningOn = (lab: Lab, ...nodes: readonly string[]): Promise<number> =>
   lab.until(`the VirtualMachine runs and writes on ${nodes.join(' or ')}`, async () => nodes.includes((await runningOn(lab)) ?? ''))
 
 async function createHandlers({ cluster }: Lab): Promise<void> {
@@ -59,7 +65,7 @@ export async function placeVirtualMachine(lab: Lab, node: string): Promise<void>
 }
 
 /** Causes the fault, and waits until a new copy of the guest writes on one of these nodes. */
-async function restartedBy(lab: Lab, nodes: readonly string[], fault: () => Promise<unknown>): Promise<string> {
+export async function restartedBy(lab: Lab, nodes: readonly string[], fault: () => Promise<unknown>): Promise<string> {
   const lostMs = performance.now()
   const runs = lab.runs().length
   await fault()

@@ -2,9 +2,10 @@
 import { LAUNCHER_ROOT } from '../build/images.ts'
 import { PREVIOUS_CHECKOUT } from '../build/previous-release.ts'
 import { HAS_FREEZE_MODE, HAS_TIE_BREAKER, PIRAEUS } from '../piraeus/piraeus-folder.ts'
+import { consistencyGroup } from './consistency-group.ts'
 import { DISKLESS_SCENARIOS } from './diskless.ts'
-import { disklessAttach } from './diskless-attach.ts'
 import { DRBD_SCENARIOS } from './drbd.ts'
+import { FULL_ROOM_SCENARIOS } from './full-room.ts'
 import { agentRestart, kubeletStop, noMajority, otherKubeletRoot } from './harmless.ts'
 import { kubeVirtPowerLoss } from './kubevirt-vm.ts'
 import { manyVolumes } from './many-volumes.ts'
@@ -17,7 +18,7 @@ import { lossesDuringResync } from './resync.ts'
 import { bootWithoutApi, confirmDeadOnHost, earlyReturn, linkCut } from './room-faults.ts'
 import { SITE_SCENARIOS } from './site.ts'
 import { upgrade } from './upgrade.ts'
-import { evacuation } from './whole-stack.ts'
+import { WHOLE_STACK_SCENARIOS } from './whole-stack.ts'
 
 /** These run before the installation. */
 export const BASELINES = [taintBaseline(false), taintBaseline(true)]
@@ -38,7 +39,7 @@ export const ALL_SCENARIOS = [
   switchRestart,
   restartInMaintenance,
   ...MAIN_SCENARIOS,
-  ...(HAS_TIE_BREAKER ? [lossesDuringResync, disklessAttach, ...SITE_SCENARIOS] : []),
+  ...(HAS_TIE_BREAKER ? [lossesDuringResync, ...FULL_ROOM_SCENARIOS, consistencyGroup, ...SITE_SCENARIOS] : []),
   powerLoss(true),
   earlyReturn,
   agentHung,
@@ -50,5 +51,5 @@ export const ALL_SCENARIOS = [
   privileges,
   bootWithoutApi,
   ...(LAUNCHER_ROOT ? [kubeVirtPowerLoss] : []),
-  ...(LAUNCHER_ROOT && HAS_TIE_BREAKER ? [evacuation] : []),
+  ...(LAUNCHER_ROOT && HAS_TIE_BREAKER ? WHOLE_STACK_SCENARIOS : []),
 ]

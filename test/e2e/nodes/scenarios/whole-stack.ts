@@ -1,13 +1,17 @@
 /** A VirtualMachine on DRBD, LINSTOR and linstor-csi, in freeze mode. The replicas are on a1 and b1, and b2 has none. */
 import assert from 'node:assert/strict'
+import { randomInt } from 'node:crypto'
 import { until } from '../../../support/timing.ts'
+import { betweenRooms } from '../lab/network.ts'
 import type { Lab } from '../lab/real-nodes.ts'
-import { inSatellite, isKnownInUse } from '../piraeus/linstor-volumes.ts'
+import { allowsTwoPrimaries, inSatellite, isInSync, isKnownInUse, linstor } from '../piraeus/linstor-volumes.ts'
+import { withTimeline } from '../piraeus/timeline.ts'
+import { createClaim } from '../vm/vm-workload.ts'
 import { ensureFreezeMode } from './diskless.ts'
-import { untilVolumesAreReady } from './drbd.ts'
-import { instanceOf, placeVirtualMachine } from './kubevirt-vm.ts'
-import { inSeconds, type NodeScenario, writingRuns } from './state.ts'
-import { untilSurvivable, whileCordoned } from './steps.ts'
+import { proofsOfGuests, untilVolumesAreReady } from './drbd.ts'
+import { GUEST, instanceOf, placeVirtualMachine, restartedBy, untilRunningOn } from './kubevirt-vm.ts'
+import { hasKilled, holdsForAll, inSeconds, machinesIn, mayRun, type NodeScenario, writingRuns } from './state.ts'
+import { unfenceAll, untilSurvivable, whileCordoned } from './steps.ts'
 
 async function prepareOn(lab: Lab, node: string): Promise<void> {
   await ensureFreezeMode(lab)
@@ -41,7 +45,22 @@ async function withoutRestart(lab: Lab, work: () => Promise<unknown>): Promise<s
   return `longest gap between records ${inSeconds(run.maxGapMs)}`
 }
 
-export const evacuation: NodeScenario = {
+const powerLoss: NodeScenario = {
+  name: 'vm-power-loss',
+  run: async (lab) => {
+    await prepareOn(lab, 'a1')
+    const a1 = lab.machine('a1')
+    const result = await whileCordoned(lab, ['b1'], () =>
+      withTimeline(lab, (start) => restartedBy(lab, ['b2'], () => (start(), a1.powerOff()))),
+    )
+    await assertDisklessOnB2(lab)
+    assert.deepEqual(await proofsOfGuests(lab), ['storage'])
+    assert.ok(!(await allowsTwoPrimaries('pvc-block')), 'linstor-csi took the failover for a live migration')
+    return `${result}; ${await unfenceAll(lab, [a1])}`
+  },
+}
+
+const evacuation: NodeScenario = {
   name: 'vm-evacuate',
   run: async (lab) => {
     await prepareOn(lab, 'a1')
@@ -54,3 +73,108 @@ export const evacuation: NodeScenario = {
     })
   },
 }
+
+/** Starts a migration to the other one of a1 and b2, and cuts the link while the guest's memory is copied. */
+async function cutDuringMigration(lab: Lab, start: () => void): Promise<void> {
+  const { metadata } = await lab.cluster.client.create('/apis/kubevirt.io/v1/namespaces/default/virtualmachineinstancemigrations', {
+    apiVersion: 'kubevirt.io/v1',
+    kind: 'VirtualMachineInstanceMigration',
+    metadata: { generateName: 'cut-' },
+    spec: { vmiName: GUEST },
+  })
+  const state = await until('the migration runs', 240_000, async () => {
+    const { migrationState } = (await instanceOf(lab)).status
+    return migrationState?.migrationUid === metadata.uid && migrationState.startTimestamp !== undefined && migrationState
+  })
+  await betweenRooms.cut()
+  start()
+  assert.equal(state.endTimestamp, undefined, 'the migration ended before the cut')
+}
+
+async function untilOneLauncher({ cluster, until: wait }: Lab): Promise<void> {
+  const filter = ['--selector=kubevirt.io=virt-launcher', '--field-selector=status.phase!=Failed,status.phase!=Succeeded']
+  await wait('only one launcher runs', async () => /^\S+$/.test((await cluster.kubectl('get', 'pods', '-o=name', ...filter)).trim()))
+}
+
+async function preferredRoom({ cluster }: Lab): Promise<string> {
+  const genesis = await cluster.kubectl('get', '-n', 'roomfence', 'configmap/roomfence-genesis', '-o=jsonpath={.data.membership}')
+  return (JSON.parse(genesis) as { readonly preferredRoom: string }).preferredRoom
+}
+
+/** A source in the preferred room keeps running, and one in the other room is restarted. */
+const migrationCut = (source: string): NodeScenario => ({
+  name: `vm-migration-cut-from-${source}`,
+  run: async (lab) => {
+    await prepareOn(lab, source)
+    const [winner, loser] =
+      (await preferredRoom(lab)) === 'room-a' ? (['a1', lab.machine('b2')] as const) : (['b2', lab.machine('a1')] as const)
+    const result = await whileCordoned(lab, ['b1'], () =>
+      withTimeline(lab, (start) => {
+        const cut = () => cutDuringMigration(lab, start)
+        const cutUntilFenced = () => cut().then(() => lab.until(`${loser.name} is fenced`, () => hasKilled(loser)))
+        return source === winner ? withoutRestart(lab, cutUntilFenced) : restartedBy(lab, [winner], cut)
+      }),
+    )
+    await betweenRooms.heal()
+    const unfenced = await unfenceAll(lab, machinesIn(lab, loser.room))
+    await untilOneLauncher(lab)
+    await untilRunningOn(lab, winner)
+    return `${result}; ${unfenced}`
+  },
+})
+
+const PLUGGED = 'plugged'
+
+const untilPlugged = (lab: Lab): Promise<number> =>
+  lab.until('the hot-plugged disk is ready', async () =>
+    ((await instanceOf(lab)).status.volumeStatus ?? []).some(({ name, phase }) => name === PLUGGED && phase === 'Ready'),
+  )
+
+/** As `virtctl addvolume --persist` does. The disk stays, so that the scenario can be repeated. */
+async function plugDisk({ cluster }: Lab): Promise<void> {
+  if ((await cluster.kubectl('get', 'pvc', PLUGGED, '--ignore-not-found')) !== '') return
+  await linstor('resource-groups/group-block/spawn', { resource_definition_name: `pvc-${PLUGGED}`, volume_sizes: [4_096] })
+  await createClaim(cluster.client, PLUGGED, 'Block')
+  await cluster.client.replace(`/apis/subresources.kubevirt.io/v1/namespaces/default/virtualmachines/${GUEST}/addvolume`, {
+    name: PLUGGED,
+    disk: { disk: { bus: 'scsi' } },
+    volumeSource: { persistentVolumeClaim: { claimName: PLUGGED, hotpluggable: true } },
+  })
+}
+
+/** The guest knows only its boot disk, so its QEMU fills a sector of the other one. @returns the letter that it wrote */
+async function writeToPlugged({ cluster }: Lab, sector: number): Promise<string> {
+  const filter = ['--selector=kubevirt.io=virt-launcher', '--field-selector=status.phase=Running']
+  const pod = (await cluster.kubectl('get', 'pods', '-o=name', ...filter)).trim()
+  const code = randomInt(97, 123)
+  const write = `qemu-io -d ua-${PLUGGED} "write -P ${code} ${sector * 512} 512"`
+  await cluster.kubectl('exec', pod, '-c', 'compute', '--', 'virsh', 'qemu-monitor-command', `default_${GUEST}`, '--hmp', write)
+  return String.fromCharCode(code)
+}
+
+const drill: NodeScenario = {
+  name: 'vm-hot-plug-drill',
+  run: async (lab) => {
+    await prepareOn(lab, 'a1')
+    await plugDisk(lab)
+    await untilPlugged(lab)
+    const before = await writeToPlugged(lab, 0)
+    await prepareOn(lab, 'a1')
+    const command = "printf 'room-a\\nyes\\n' | ROOMFENCE_NODE=b1 kubectl roomfence drill room-a --for-real --by test-admin"
+    const result = await whileCordoned(lab, ['b1'], () =>
+      withTimeline(lab, (start) => restartedBy(lab, ['b2'], async () => (start(), assert.match(await roomfence(lab, command), /PASSED/)))),
+    )
+    await untilPlugged(lab)
+    const after = await writeToPlugged(lab, 1)
+    await lab.until('room A returns by itself', () => holdsForAll(lab.machines, mayRun))
+    await lab.until('the replicas are in sync', () => isInSync(lab.machine('a1')))
+    for (const node of ['a1', 'b1']) {
+      const read = `dd if=/dev/pool-block/pvc-${PLUGGED}_00000 iflag=direct count=2 status=none`
+      assert.equal(await inSatellite(lab.machine(node), read), before.repeat(512) + after.repeat(512), `the hot-plugged disk on ${node}`)
+    }
+    return result
+  },
+}
+
+/** In this order, each leaves the VM where the next one needs it. */
+export const WHOLE_STACK_SCENARIOS = [evacuation, migrationCut('a1'), powerLoss, migrationCut('b2'), drill]

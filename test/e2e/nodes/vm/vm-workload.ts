@@ -11,15 +11,20 @@ const DISK_ACCESS = {
   file: { command: ['/run-vm', '/disk/disk.img'], volumeMounts: [RUNTIME, { name: 'disk', mountPath: '/disk' }] },
 }
 
-/** A claim with its PersistentVolume. */
-export async function createClaim(client: ApiClient, name: string, volumeMode: 'Block' | 'Filesystem'): Promise<void> {
+/** A claim with its PersistentVolume. @param volumeHandle the volume's name in linstor-csi */
+export async function createClaim(
+  client: ApiClient,
+  name: string,
+  volumeMode: 'Block' | 'Filesystem',
+  volumeHandle = `pvc-${name}`,
+): Promise<void> {
   const size = { storage: '32Mi' }
   // KubeVirt needs ReadWriteMany for a live migration, and Piraeus offers that for block volumes.
   const accessModes = [PIRAEUS && volumeMode === 'Block' ? 'ReadWriteMany' : 'ReadWriteOnce']
   const volume = { accessModes, storageClassName: '', volumeMode }
   const volumeName = PIRAEUS ? `pvc-${name}` : name
   const volumeAttributes = { [`${DRIVER}/uses-volume-context`]: 'true', [`${DRIVER}/remote-access-policy`]: 'true' }
-  const source = PIRAEUS ? { csi: { driver: DRIVER, volumeHandle: volumeName, volumeAttributes } } : { fc: { wwids: [name] } }
+  const source = PIRAEUS ? { csi: { driver: DRIVER, volumeHandle, volumeAttributes } } : { fc: { wwids: [name] } }
   await client.create('/api/v1/persistentvolumes', { metadata: { name: volumeName }, spec: { ...volume, capacity: size, ...source } })
   await client.create('/api/v1/namespaces/default/persistentvolumeclaims', {
     metadata: { name },
@@ -62,4 +67,23 @@ export async function createHolder(client: ApiClient, name: string, claimName: s
     volumes: [{ name: 'disk', persistentVolumeClaim: { claimName } }],
   }
   await client.create('/api/v1/namespaces/default/pods', { metadata: { name, labels: { holder: 'true' } }, spec })
+}
+
+/** A StatefulSet whose pod only keeps block volumes open for writing. It starts without a pod. */
+export async function createHolderSet(client: ApiClient, name: string, claims: readonly string[], priority = 0): Promise<void> {
+  const command = ['/bin/sh', '-c', `exec sleep infinity ${claims.map((claim, index) => `${index + 3}<>/dev/${claim}`).join(' ')}`]
+  const volumeDevices = claims.map((claim) => ({ name: claim, devicePath: `/dev/${claim}` }))
+  const spec = {
+    terminationGracePeriodSeconds: 1,
+    dnsPolicy: 'Default',
+    automountServiceAccountToken: false,
+    containers: [{ name: 'holder', image: VM_IMAGE, command, volumeDevices }],
+    volumes: claims.map((claimName) => ({ name: claimName, persistentVolumeClaim: { claimName } })),
+  }
+  const labels = { holder: name }
+  const metadata = { labels, annotations: { 'roomfence.io/priority': String(priority) } }
+  await client.create('/apis/apps/v1/namespaces/default/statefulsets', {
+    metadata: { name },
+    spec: { replicas: 0, serviceName: name, selector: { matchLabels: labels }, template: { metadata, spec } },
+  })
 }
