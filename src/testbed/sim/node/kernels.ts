@@ -5,9 +5,9 @@ import { recordHistory, TURN_MS } from '../observer/history.ts'
 import { checkStalls } from '../observer/stalls.ts'
 import { violateFor } from '../observer/violations.ts'
 import { checkStaleRead, checkWriters, isFencedInTruth } from '../observer/writers.ts'
-import { liveCopy } from '../world/copies.ts'
+import { liveCopy, noteDoom } from '../world/copies.ts'
 import { isAwake, storagePasses } from '../world/links.ts'
-import { hasDoomedWrite, type Mesh, type MeshSide, meshSideOn, writeToMesh } from '../world/mesh.ts'
+import { type Mesh, type MeshSide, writeToMesh } from '../world/mesh.ts'
 import { disksOf } from '../world/volumes.ts'
 import type { Copy, World } from '../world/world.ts'
 import { turnMeshes } from './linstor.ts'
@@ -36,7 +36,7 @@ export function startKernels(world: World): void {
     },
     erased: (volume: Mesh, side: MeshSide) => {
       const copy = liveCopy(world, volume.vm, side.node)
-      if (copy && hasDoomedWrite(volume, side)) copy.doomedAtMs ??= timeline.nowMs
+      if (copy) noteDoom(world, copy)
       if (copy && isDoomedUnseen(world, copy)) allow(world, 'droppedWrite')
       // A paused guest never sees the acknowledgement unless it resumes.
       else if (copy?.state === 'paused') copy.hasErased = true
@@ -57,7 +57,7 @@ export function startKernels(world: World): void {
     events.nowMs = timeline.nowMs
     turnMeshes(world, events)
     for (const copy of world.copies) {
-      if (disksOf(world, copy.vm).some((disk) => hasDoomedWriteOn(disk, copy.node))) copy.doomedAtMs ??= timeline.nowMs
+      noteDoom(world, copy)
       if (copy.state !== 'running' || !isAwake(world, world.nodes[copy.node])) continue
       // A VM stalls as long as one of its disks does, but the others still take writes.
       const acknowledged = disksOf(world, copy.vm).map((disk) => writeToMesh(disk, copy.node, wireOf(copy.node)))
@@ -74,11 +74,6 @@ export function startKernels(world: World): void {
 
 /** A fenced node's writes are not binding, even if a later epoch fences its peer too. */
 const isSurvivorOf = (world: World, node: number, peer: number): boolean => isFencedInTruth(world, peer) && !isFencedInTruth(world, node)
-
-function hasDoomedWriteOn(mesh: Mesh, node: number): boolean {
-  const side = meshSideOn(mesh, node)
-  return side !== undefined && hasDoomedWrite(mesh, side)
-}
 
 /** Its agent had no chance to kill it before DRBD reconnected. */
 function isDoomedUnseen({ nodes, timeline }: World, { node, doomedAtMs }: Copy): boolean {

@@ -2,7 +2,7 @@
 import { checkKilled } from '../observer/kills.ts'
 import { violate } from '../observer/violations.ts'
 import { checkStart, checkWriters } from '../observer/writers.ts'
-import { isLive } from '../world/copies.ts'
+import { isLive, noteDoom } from '../world/copies.ts'
 import { rebootMesh } from '../world/mesh-changes.ts'
 import { closeMesh } from '../world/mesh.ts'
 import { disksOf, hasFreezeModeOn } from '../world/volumes.ts'
@@ -28,6 +28,7 @@ export function forget(world: World, copy: Copy): void {
 
 export function kill(world: World, copy: Copy, why: string): void {
   const isEnded = copy.state === 'running' || copy.state === 'paused'
+  noteDoom(world, copy)
   setCopy(world, copy, 'dead', why)
   if (!world.copies.some((other) => other !== copy && other.vm === copy.vm && other.node === copy.node && isLive(other)))
     for (const disk of disksOf(world, copy.vm)) closeMesh(disk, copy.node)

@@ -1,5 +1,5 @@
 /** What the copies of a virtual machine are, and what each may write. */
-import { isMeshWritable } from './mesh.ts'
+import { hasDoomedWrite, isMeshWritable } from './mesh.ts'
 import { disksOf } from './volumes.ts'
 import type { Copy, SimNode, World } from './world.ts'
 
@@ -33,4 +33,9 @@ export function canWrite(world: World, copy: Copy): boolean {
   if (copy.state === 'draining') return true
   if (copy.state !== 'running') return false
   return disksOf(world, copy.vm).some((disk) => isMeshWritable(disk, copy.node))
+}
+
+export function noteDoom(world: World, copy: Copy): void {
+  const isDoomed = disksOf(world, copy.vm).some((disk) => disk.sides.some((side) => side.node === copy.node && hasDoomedWrite(disk, side)))
+  if (isDoomed) copy.doomedAtMs ??= world.timeline.nowMs
 }

@@ -80,6 +80,8 @@ export interface MeshSide {
   isThawedAlone: boolean
   /** A write waits for a peer that does not answer. */
   isHanging: boolean
+  /** That write is on its own Inconsistent disk. */
+  isHangingOnTarget?: boolean
   /** It lost a Primary, and shows its disk as Consistent until every connected peer answers or times out. */
   isAsking: boolean
   /** Its satellite pod, and with it the network namespace of its connections, is gone until then. */
@@ -295,6 +297,7 @@ export function feedOf(mesh: Mesh, side: MeshSide): MeshSide | undefined {
 /** A writer on a resync target has noticed the loss of its last source, and a write hangs. */
 export const hasDoomedWrite = (mesh: Mesh, side: MeshSide): boolean =>
   side.isHanging &&
+  side.isHangingOnTarget === true &&
   side.disk === 'Inconsistent' &&
   side.ends.some((end) => end.isLocked && end.connection !== 'Connected') &&
   !side.ends.some((end) => end.connection === 'Connected' && meshSideOn(mesh, end.peer)?.disk === 'UpToDate')
@@ -383,6 +386,7 @@ export function writeToMesh(mesh: Mesh, node: number, { passes, isLostFor, nowMs
     const peer = passes(node, end.peer) ? linkedPeer(mesh, side, end) : undefined
     if (!peer?.isUp) {
       side.isHanging = true
+      side.isHangingOnTarget = side.disk === 'Inconsistent'
       return false
     }
     if (peer.isLeftOutdated === true) skipped.push(peer)
