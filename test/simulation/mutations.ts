@@ -193,7 +193,7 @@ export const mutations: readonly Mutation[] = [
     name: 'the restart grace period releases a contained node',
     edits: [
       edit(
-        'consensus/protocol/running.ts#targetLevel',
+        'consensus/protocol/running.ts#isStarting',
         "state.process.containment.target === 'none' && !state.process.hasHadPermit",
         '!state.process.hasHadPermit',
       ),
