@@ -69,7 +69,7 @@ export function virtualMachineInstanceView(object: unknown) {
     // It runs, but its readiness probe has not succeeded.
     ...(textAt(object, 'status', 'phase') === 'Running' && ready === undefined && { isUnready: true }),
     /** Why KubeVirt cannot start it, for example a quota or a webhook that refuses its pod. */
-    syncFailure: condition(object, 'Synchronized', 'False'),
+    syncFailure: syncFailureOf(object),
     /** Its reason is `PausedByUser` or `PausedIOError`, for example. */
     pause: condition(object, 'Paused', 'True'),
     notReady: condition(object, 'Ready', 'False'),
@@ -77,6 +77,12 @@ export function virtualMachineInstanceView(object: unknown) {
     runningAt: textAt(running, 'phaseTransitionTimestamp'),
     readyAt: textAt(ready, 'lastTransitionTime'),
   }
+}
+
+/** virt-handler gives up its call after 20 s, and libvirt goes on starting the guest. So a timeout is no failure. */
+function syncFailureOf(object: unknown): Condition | undefined {
+  const failure = condition(object, 'Synchronized', 'False')
+  return failure?.message.includes('DeadlineExceeded') === true ? undefined : failure
 }
 
 /** The volumes of an instance that are claims. KubeVirt hot-plugs memory dumps and utility volumes too. */

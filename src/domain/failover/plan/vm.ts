@@ -171,9 +171,7 @@ const ERROR_STATUSES = new Set(['CrashLoopBackOff', 'ErrImagePull', 'ImagePullBa
 function startError(vm: VirtualMachineView | undefined, vmi: VirtualMachineInstanceView | undefined): Fate | undefined {
   if (vmi?.unschedulable !== undefined)
     return fate('Unschedulable', `it cannot be scheduled: ${printable(vmi.unschedulable) || 'Unschedulable'}`)
-  // virt-handler gives up its call after 20 s, and libvirt goes on starting the guest.
-  const isSlow = vmi?.syncFailure?.message.includes('DeadlineExceeded') === true
-  const failure = (isSlow ? undefined : vmi?.syncFailure) ?? vm?.failure
+  const failure = vmi?.syncFailure ?? vm?.failure
   const error = failure ? conditionText(failure) : vm && ERROR_STATUSES.has(vm.printableStatus) && vm.printableStatus
   return error ? fate('KubeVirtError', `KubeVirt cannot start it: ${error}`) : undefined
 }
