@@ -15,7 +15,7 @@ function downtimeText({ measured, startSeconds }: Drill): string {
   if (!measured)
     return 'Starting the VMs adds to that, often a minute or more, and their guests then boot. This site has no measured time yet.'
   const { incident, fromSeconds, toSeconds } = measured
-  const remark = fromSeconds < (startSeconds ?? 0) ? ', because that failover was faster than this forecast' : ''
+  const remark = fromSeconds < (startSeconds ?? 0) ? ', because that failover was faster than this forecast' : ', including the wait above'
   return `By the times of ${incident}, VMs run again after ${fromSeconds} to ${toSeconds} s${remark}. Their guests then boot.`
 }
 

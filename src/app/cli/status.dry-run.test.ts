@@ -125,3 +125,9 @@ test('after the room has returned, status names a VM that the loss ended and tha
   expect(summaryWith('Failed', 0)).toContain('virtctl start -n shop db')
   for (const text of [summaryWith('Running', 0), summaryWith('Failed', 100_000)]) expect(text).not.toContain('shop/db')
 })
+
+test('the VMs of a room that is lost already get no forecast either', () => {
+  const status = statusOf(inDryRun('answering', ['a2'], AT_MS + 30_000))
+  expect(statusText(status, true)).toContain('is lost already')
+  expect([status.protectionIfArmed?.vms, status.protection?.vms.map(({ state }) => state)]).toEqual([[], ['unprotected']])
+})

@@ -12,6 +12,7 @@ const STATE_WORDS: Readonly<Record<VmState, string>> = { down: 'DOWN', starting:
 export function durationText(seconds: number | undefined): string {
   if (seconds === undefined) return '-'
   const whole = Math.round(seconds)
+  if (whole === 0 && seconds > 0) return `${seconds.toFixed(1)} s`
   if (whole < 120) return `${whole} s`
   return whole < 7_200 ? `${Math.round(whole / 60)} min` : `${Math.round(whole / 3_600)} h`
 }

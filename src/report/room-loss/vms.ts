@@ -26,15 +26,27 @@ export function inRoom<Vm extends VmForecast>(vm: Vm, loss: Verdict | undefined)
 /** The verdicts that people read: in dry run, those of the armed site. */
 export const asRehearsed = (losses: readonly RoomLoss[]): readonly RoomLoss[] => losses.map((loss) => loss.ifArmed ?? loss)
 
+/** The armed site would have fenced that room, and moved its VMs. */
+const isLostAlready = (loss: RoomLoss | undefined): boolean =>
+  loss !== undefined && loss.ifArmed === undefined && loss.unknowns.some(({ code }) => code === 'LostInDryRun')
+
 export function protectionIn(own: Protection | undefined, losses: readonly RoomLoss[]): Protection | undefined {
   if (!own) return undefined
   const lossOf = (room: string): RoomLoss | undefined => losses.find((loss) => loss.room === room)
-  const rooms = own.rooms.map(({ room, counts }) => {
+  const hasForecast = ({ room }: { readonly room: string }): boolean => !isLostAlready(lossOf(room))
+  const rooms = own.rooms.filter(hasForecast).map(({ room, counts }) => {
     const loss = lossOf(room)
     const state = loss && ceilingOf(loss)?.state
     if (state === undefined) return { room, counts }
     const open = counts.unknown + counts.protected
     return { room, counts: { ...counts, unknown: 0, protected: 0, [state]: open + (state === 'unprotected' ? counts.unprotected : 0) } }
   })
-  return { ...own, rooms, vms: own.vms.map((vm) => inRoom(vm, lossOf(vm.room))).sort(byRisk) }
+  return {
+    ...own,
+    rooms,
+    vms: own.vms
+      .filter(hasForecast)
+      .map((vm) => inRoom(vm, lossOf(vm.room)))
+      .sort(byRisk),
+  }
 }
