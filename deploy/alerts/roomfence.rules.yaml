@@ -113,7 +113,7 @@ groups:
         annotations:
           runbook_url: docs/runbook.md#roomfencepermitlost
           summary: '{{ $labels.agent_node }} has no permit, and is not fenced: its workloads are paused'
-          description: 'An unfenced node has had no majority for two minutes, so its workloads are paused. Do: run `roomfence status` there, and repair the links that it names. The workloads resume automatically.'
+          description: 'An unfenced node has had no majority for two minutes, so its workloads are paused. In dry run, they keep running. Do: run `roomfence status` there, and repair the links that it names. The workloads resume automatically.'
       - alert: RoomfenceHeartbeatsDropped
         expr: increase(roomfence_packets_dropped_total[5m]) > 0
         labels: { severity: warning }
