@@ -7,7 +7,7 @@ import type { VmRecord } from '../../domain/failover/fence/fence.ts'
 import { lossesOf } from '../../domain/failover/outcome/losses.ts'
 import { vmOutcomes } from '../../domain/failover/outcome/vm-outcome.ts'
 import { replyTo } from '../agent/requests/judge-request.ts'
-import { drillFailures, drillProgress, drillResultLines, inDrill } from './real-drill.ts'
+import { drillFailures, drillProgress, drillResultLines, inDrill, progressText } from './real-drill.ts'
 
 const planned = {
   nodes: ['b1', 'b2'],
@@ -15,13 +15,14 @@ const planned = {
 }
 const returned = { state: 'running', outcome: { state: 'running', runningAt: at(14) } } as const
 
-function resultOf(records: readonly Partial<VmRecord>[], nodes: Readonly<Record<string, string>>): string {
+function progressOf(records: readonly Partial<VmRecord>[], nodes: Readonly<Record<string, string>> = {}) {
   const fence = lostFence(records)
   const losses = lossesOf([{ fence, outcomes: vmOutcomes({ fence, nowMs: Date.parse(at(30)) }) }])
-  const progress = drillProgress(
-    planned,
-    watched({ membership: fencing(first, 'b1', 'b2'), shell: { losses, inventory: inventoryOf(nodes) } }),
-  )
+  return drillProgress(planned, watched({ membership: fencing(first, 'b1', 'b2'), shell: { losses, inventory: inventoryOf(nodes) } }))
+}
+
+function resultOf(records: readonly Partial<VmRecord>[], nodes: Readonly<Record<string, string>>): string {
+  const progress = progressOf(records, nodes)
   return drillResultLines(progress.incident, drillFailures(planned, progress)).join('\n')
 }
 
@@ -35,6 +36,12 @@ test('a drill fails if a VM stays down, is in no record and does not run, or is 
   expect(resultOf([returned, { name: 'web', state: 'failed' }], { db: 'a1' })).toMatch(/FAILED: not running: shop\/web$/)
   expect(resultOf([returned], { db: 'a1' })).toMatch(/FAILED: not running: shop\/web$/)
   expect(resultOf([returned, { name: 'web', state: 'ordered' }], { db: 'a1' })).toMatch(/FAILED: .*did not end in time/)
+})
+
+test('a drill counts its VMs only once the fences list all of them', () => {
+  const textOf = (...names: readonly string[]) =>
+    progressText({ ...planned, room: 'b' }, progressOf(names.map((name) => ({ name, state: 'ordered' }))))
+  expect([textOf('db'), textOf('db', 'web')]).toEqual(['b is stopping.', '0 of 2 VMs run again, 2 starting.'])
 })
 
 test('a drill asks for the end of its maintenance only if it is interrupted', () => {

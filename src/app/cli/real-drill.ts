@@ -148,8 +148,7 @@ async function follow({ config, by }: Required<Omit<RealDrill, 'room'>>, planned
     progress = drillProgress(planned, status)
     // An interrupted drill is then still known as one.
     if (progress.incident && !wasSeen) await record(config, progress.incident, { by, failures: [] })
-    const text = progress.incident ? countsText({ ...progress.incident, longestDownSeconds: 0 }) : `${planned.room} is stopping.`
-    const line = `${text}${progress.isOver && !progress.isReady ? ' Waiting until they are ready.' : ''}`
+    const line = progressText(planned, progress)
     if (line !== shown) printLine(`After ${seconds(performance.now() - beganMs)}: ${line}`)
     shown = line
     overAtMs = progress.isOver ? (overAtMs ?? performance.now()) : undefined
@@ -196,6 +195,13 @@ export function drillProgress(planned: Planned, { members, overview }: Pick<Agen
     isOver: fences.some(({ phase }) => phase === 'NeedsOperator') || (!isStarting && isFinished),
     isReady: incident.vms.every(({ state, readyAt }) => state !== 'running' || readyAt !== undefined),
   }
+}
+
+/** The fences of a room list their VMs one after another, so a count is shown only once it has all of them. */
+export function progressText(planned: Planned & Pick<Drill, 'room'>, { incident, isOver, isReady }: DrillProgress): string {
+  const listed = Object.values(incident?.counts ?? {}).reduce((sum, count) => sum + count, 0)
+  if (!incident || (!isOver && listed < expectedVms(planned).length)) return `${planned.room} is stopping.`
+  return `${countsText({ ...incident, longestDownSeconds: 0 })}${isOver && !isReady ? ' Waiting until they are ready.' : ''}`
 }
 
 /** Why the drill failed. Empty if it passed. */

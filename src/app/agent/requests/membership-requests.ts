@@ -185,7 +185,7 @@ export const maintenanceRequest = defineRequest({
   act: ({ isOn, by }, nodes, { feed }) => feed({ kind: 'maintenance', nodes, isOn, by }),
   outcome({ isOn }, nodes, { membership }) {
     if (membersNamed(membership, nodes).some(({ isInMaintenance }) => isInMaintenance !== isOn)) return undefined
-    return `${nodes.join(', ')} ${isOn ? 'in maintenance: no workloads and no vote' : 'out of maintenance. When roomfence status shows a vote there: roomfence rebalance --apply'}`
+    return `${nodes.join(', ')} ${isOn ? 'in maintenance: each node stops its workloads, and then gives up its vote' : 'out of maintenance. When roomfence status shows a vote there: roomfence rebalance --apply'}`
   },
 })
 
