@@ -60,9 +60,9 @@ export const proofText = ({ proof, isEarly }: VmOutcome): string => proof ?? (is
 
 function incidentText(incident: Incident): string {
   const { fences, startedAt, unfenced, stalls, drill } = incident
-  const standing = fences.filter((fence) => !fence.unfenced)
-  const still =
-    standing.length === fences.length ? ' and is fenced' : `; still fenced: ${standing.map((fence) => fence.subject).join(', ')}`
+  const fenced = [...new Set(fences.flatMap(({ stillFenced }) => stillFenced))]
+  const isWhole = fences.every(({ nodes, stillFenced }) => stillFenced.length === nodes.length)
+  const still = isWhole ? ' and is fenced' : fenced.length === 0 ? ', and has just been un-fenced' : `; still fenced: ${fenced.join(', ')}`
   const end = unfenced ? `, and ${drill ? 'returned' : `un-fenced by ${unfenced.by}`} at ${timeText(unfenced.at)}` : still
   const what = `${incidentTitle(incident)} at ${timeText(startedAt)}${end} (${fences.map(({ fence }) => fence).join(', ')}).`
   return [what, drillResultText(incident), countsText(incident), stallsText(stalls)].filter(Boolean).join(' ')

@@ -230,7 +230,11 @@ export class IncidentFollower {
     const devices = { seen, grewAtMs: known && seen.size > known.devices.seen.size ? nowMs : known?.devices.grewAtMs }
     const outcomes = vmOutcomes({ fence, live, before, survivors, early, nowMs, maxProofMs, attachedAtMs: devices.grewAtMs })
     const during = { stalls: stallsDuring(fence, stalls()), actions: actionsDuring(fence, actions()) }
-    return { fence, survivors, early, ...during, outcomes, devices, isObserved: (live ?? before) !== undefined }
+    const members = state.durable.membership?.members ?? []
+    const returned = members.flatMap(({ node, standing, lastFence }) =>
+      standing !== 'fenced' && lastFence >= fence.spec.epoch ? [node] : [],
+    )
+    return { fence, survivors, returned, early, ...during, outcomes, devices, isObserved: (live ?? before) !== undefined }
   }
 
   /** LINSTOR attaches a volume to a node without a replica by creating a device there, which that node then reports. */

@@ -96,6 +96,18 @@ test('a fence has the stalls that overlap it, and the recorded ones take precede
   ])
 })
 
+test('an incident names the nodes that are still fenced, also before its Fences record an un-fence', () => {
+  const textAfter = (...returned: readonly string[]) =>
+    incidentLines(
+      lossesOf([fenceOf(1, 'b1', 0), fenceOf(2, 'b2', 1)].map((fence) => ({ fence, outcomes: [], returned }))).incidents,
+      5,
+      false,
+    )[0]
+  expect(textAfter()).toContain(' and is fenced (')
+  expect(textAfter('b1')).toContain('; still fenced: b2 (')
+  expect(textAfter('b1', 'b2')).toContain(', and has just been un-fenced (')
+})
+
 test('a stall that ended before a drill began is not part of it', () => {
   const stall = (second: number): Stall => ({ namespace: 'shop', name: 'db', node: 'a1', state: 'paused', from: at(second), seconds: 1 })
   const { spec, ...fence } = fenceOf(1, 'b1', 0)

@@ -10,6 +10,8 @@ export interface FenceSummary {
   readonly reason: string
   readonly rooms: readonly string[]
   readonly nodes: readonly string[]
+  /** Those of its nodes that have not been un-fenced. */
+  readonly stillFenced: readonly string[]
   readonly phase: FenceStatus['phase']
   /** What the failover needs from an operator, if anything. */
   readonly operator?: OperatorNeed
@@ -49,6 +51,8 @@ export interface FenceOutcomes {
   /** The default is what the Fence has recorded. */
   readonly actions?: readonly OperatorAction[]
   readonly survivors?: readonly Survivor[] | undefined
+  /** The nodes that the membership has un-fenced since. The Fence records that a little later. */
+  readonly returned?: readonly string[]
 }
 
 export const MAX_FENCES = 20
@@ -58,7 +62,7 @@ export const noLosses: Losses = { fences: [], incidents: [], vms: [], counts: co
 
 export const isMissing = ({ state }: VmOutcome): boolean => state === 'down' || state === 'starting'
 
-export function fenceSummary({ fence, outcomes, actions = actionsDuring(fence, []) }: FenceOutcomes): FenceSummary {
+export function fenceSummary({ fence, outcomes, actions = actionsDuring(fence, []), returned = [] }: FenceOutcomes): FenceSummary {
   const { spec, status, createdAt } = fence
   const starts = [...spec.nodes.map((node) => lastSeenAtOf(fence, node)), ...outcomes.map(({ lastSeenAt }) => lastSeenAt)]
   const last = status.phase === 'Unfenced' ? status.unfenced.at(-1) : undefined
@@ -68,6 +72,7 @@ export function fenceSummary({ fence, outcomes, actions = actionsDuring(fence, [
     reason: spec.reason,
     rooms: spec.rooms,
     nodes: spec.nodes,
+    stillFenced: last ? [] : spec.nodes.filter((node) => !returned.includes(node) && !status.unfenced.some((one) => one.node === node)),
     phase: status.phase,
     ...(status.phase === 'NeedsOperator' && { operator: status.operator }),
     unplacedPods: status.counts.unplaced,
