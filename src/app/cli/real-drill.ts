@@ -51,7 +51,7 @@ export async function drillForReal({ config, room, by = '' }: RealDrill): Promis
   const lines = createInterface({ input: process.stdin })
   try {
     const answers = lines[Symbol.asyncIterator]()
-    printLine(`ALL THAT RUNS IN ${room} STOPS NOW, and starts elsewhere. To continue, type the name of the room:`)
+    printLine(`THE VMS AND WORKLOADS OF ${room} STOP NOW, and start elsewhere. To continue, type the name of the room:`)
     if (await isOther(answers, room)) return refuse('that is not its name')
     // A node or replica may have failed during the prompt.
     if (!isSafe(await plan())) return refuse('meanwhile the other rooms could not continue alone')

@@ -139,3 +139,9 @@ test('an agent that has not read the VMs yet does not advise confirm-dead, but o
   const cutOff = watched({ ...lost, isApiReachable: false, shell: { api: { isReachable: false, failure: 'timeout' } } })
   expect(statusText(cutOff, false)).toContain('confirm-dead')
 })
+
+test('a node whose DRBD is connected does not count as voting while its agent is not heard', () => {
+  const status = watched()
+  const peers = status.peers.map((peer) => (peer.node === 'b2' ? { ...peer, heardSecondsAgo: 30 } : peer))
+  expect(statusText({ ...status, peers }, false)).toMatch(/^b1 +b +votes .*\nb2 +b +AGENT SILENT /m)
+})

@@ -49,12 +49,14 @@ function armingLines({ isDryRun, epoch, conditions, overview }: AgentStatus): re
   ]
 }
 
-function nodeLines({ node: self, members, peers, overview }: AgentStatus): readonly string[] {
+function nodeLines({ node: self, members, peers, overview, fencedAfterSeconds }: AgentStatus): readonly string[] {
   const seen = new Map(overview.site.rooms.flatMap(({ nodes }) => nodes).map(({ node, state }) => [node, state]))
   const rows = members.map(({ node, room, standing, version, lastFence, isInMaintenance }) => {
     const peer = peers.find((one) => one.node === node)
     const vote = standing === 'fenced' ? `fenced (fence-${lastFence})` : standing === 'voting' ? 'votes' : 'no vote yet'
-    const state = seen.get(node) === 'silent' ? 'SILENT' : seen.get(node) === 'paused' ? 'PAUSED' : vote
+    // DRBD can show that a node is alive while its agent is not heard.
+    const isUnheard = node !== self && standing !== 'fenced' && (peer?.heardSecondsAgo ?? Infinity) > fencedAfterSeconds.room / 2
+    const state = seen.get(node) === 'silent' ? 'SILENT' : isUnheard ? 'AGENT SILENT' : seen.get(node) === 'paused' ? 'PAUSED' : vote
     // Nodes that share no volume never have a DRBD connection, which is no fault.
     const drbd = ago(peer?.storageSecondsAgo).replace(/^no$/, '-')
     const evidence = node === self ? ['answers you', ''] : [ago(peer?.heardSecondsAgo), drbd]

@@ -201,7 +201,7 @@ function createReader(add: Gathering['add'], delays: ReturnType<typeof createDel
   return (node, line, atMs) => {
     const field = (name: string): string => String(line[name])
     if (line['cause'] !== undefined && line['epoch'] !== undefined) return onCause(line, atMs)
-    if (line['note'] === 'quarantine')
+    if (line['note'] === 'quarantine' && !field('msg').includes('is over'))
       return add(
         'quarantine',
         [node],
