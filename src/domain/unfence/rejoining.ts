@@ -135,7 +135,8 @@ export class Rejoining {
 
   /** Rejects with `KubeError`. The Events are best effort. */
   async #write(epoch: number, returns: readonly RecordedReturn[], changed: readonly RecordedReturn[]): Promise<void> {
-    const { client, events, signal, log } = this.#env
+    const { client, events, signal, log, state } = this.#env
+    const { membership } = state().durable
     const fence = fenceId(epoch)
     // A fence that is left to another program has no object.
     const hasFence = this.#executed().has(epoch)
@@ -148,7 +149,9 @@ export class Rejoining {
       events.write({ subject: nodeSubject(node, uid), type: 'Normal', reason: 'ReturnWaits', action: 'Unfence', note })
     }
     await events.settled()
-    for (const { node, waitingFor: what, command } of changed) log.info({ node, fence, command }, `the return of ${node} waits for ${what}`)
+    // An epoch that was chosen during these calls may have ended the waits.
+    const current = state().durable.membership?.epoch === membership?.epoch ? changed : []
+    for (const { node, waitingFor: what, command } of current) log.info({ node, fence, command }, `the return of ${node} waits for ${what}`)
     if (returns.length === 0) this.#written.delete(epoch)
     else this.#written.set(epoch, returns)
   }

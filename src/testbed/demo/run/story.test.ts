@@ -20,7 +20,7 @@ test('simultaneous events on all nodes of a room share one line that names the r
   story.tick(2_500)
   expect(lines).toEqual([])
   story.tick(3_500)
-  expect(lines).toEqual(['   1.0 s  Killed: whatever was left on room-b, which is fenced'])
+  expect(lines).toEqual(['   1.0 s  Killed: whatever was left on room-b'])
 })
 
 test('an epoch is shown once, with its reason and its voters', () => {

@@ -139,7 +139,7 @@ function textOfCause(cause: Cause, votes: readonly string[]): TextOf | undefined
 
 const CONTAINED: Readonly<Record<string, (names: string) => string>> = {
   pause: (names) => `Paused: all VMs on ${names}, which has no permit`,
-  kill: (names) => `Killed: whatever was left on ${names}, which is fenced`,
+  kill: (names) => `Killed: whatever was left on ${names}`,
   none: (names) => `May run VMs again: ${names}`,
 }
 
