@@ -70,7 +70,7 @@ export async function createHolder(client: ApiClient, name: string, claimName: s
 }
 
 /** A StatefulSet whose pod only keeps block volumes open for writing. It starts without a pod. */
-export async function createHolderSet(client: ApiClient, name: string, claims: readonly string[], priority = 0): Promise<void> {
+export async function createHolderSet(client: ApiClient, name: string, claims: readonly string[]): Promise<void> {
   const command = ['/bin/sh', '-c', `exec sleep infinity ${claims.map((claim, index) => `${index + 3}<>/dev/${claim}`).join(' ')}`]
   const volumeDevices = claims.map((claim) => ({ name: claim, devicePath: `/dev/${claim}` }))
   const spec = {
@@ -81,9 +81,8 @@ export async function createHolderSet(client: ApiClient, name: string, claims: r
     volumes: claims.map((claimName) => ({ name: claimName, persistentVolumeClaim: { claimName } })),
   }
   const labels = { holder: name }
-  const metadata = { labels, annotations: { 'roomfence.io/priority': String(priority) } }
   await client.create('/apis/apps/v1/namespaces/default/statefulsets', {
     metadata: { name },
-    spec: { replicas: 0, serviceName: name, selector: { matchLabels: labels }, template: { metadata, spec } },
+    spec: { replicas: 0, serviceName: name, selector: { matchLabels: labels }, template: { metadata: { labels }, spec } },
   })
 }
