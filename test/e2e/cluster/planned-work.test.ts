@@ -95,7 +95,7 @@ describe.skipIf(isClusterSkipped())('planned work on a real control plane with r
     // An operator takes over the cordon of one node.
     await setCordon('room-b-n2', false)
     await setCordon('room-b-n2', true)
-    expect(await expectCommand('maintenance --room room-b --by ada', 0, /in maintenance: no workloads/)).not.toContain('warning')
+    expect(await expectCommand('maintenance --room room-b --by ada', 0, /in maintenance: each node stops/)).not.toContain('warning')
     await until('the room is fenced', 60_000, async () => {
       const status = await roomfence.status('room-a-n1')
       return status?.members.filter(({ standing }) => standing === 'fenced').length === 2
