@@ -133,7 +133,8 @@ export const joined = (resource: RunningResource, peer: HandshakeSide): void => 
     settle(resource)
     confirmUpTo(resource, resource.writes.lastSequence())
   }
-  if (resource.state.third?.isServed === true) sendState(resource)
+  // The role may have changed since this side sent its handshake.
+  sendState(resource)
   if (sync !== 'target') submitHanging(resource)
 }
 
