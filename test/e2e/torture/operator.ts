@@ -45,16 +45,18 @@ export function unfence({ store }: Site, name: string): void {
   amend(store, 'nodes', { name }, ({ metadata }) => void (metadata.annotations = { ...metadata.annotations, [UNFENCE_ANNOTATION]: 'true' }))
 }
 
-/** Kills a VM that does not write, because the demotion of its volume would acknowledge its frozen writes. */
+/**
+ * Kills a VM that does not write, because the demotion of its volume would acknowledge its frozen writes. After a migration, the other
+ * node can be a frozen Primary too.
+ */
 export async function restartVm(site: Site, volume: Volume): Promise<void> {
-  const { guests, history, store, signal } = site
-  const last = history.of(volume.name).at(-1)
-  const pid = Number(last?.instance.split('/')[1])
-  // A power loss ends a VM without a record.
-  if (last !== undefined && (await readFile(`/proc/${pid}/cmdline`, 'utf8').catch(() => '')).includes(`"${volume.name}"`)) {
-    process.kill(pid, 'SIGKILL')
-    await guests.shell(last.node as NodeName, `drbdsetup secondary --force ${volume.name}`, signal).catch(() => undefined)
+  const { guests, history, linstor, store, signal } = site
+  for (const pid of new Set(history.of(volume.name).map(({ instance }) => Number(instance.split('/')[1])))) {
+    // A power loss ends a VM without a record.
+    if ((await readFile(`/proc/${pid}/cmdline`, 'utf8').catch(() => '')).includes(`"${volume.name}"`)) process.kill(pid, 'SIGKILL')
   }
+  const demote = async (node: NodeName) => guests.shell(node, `drbdsetup secondary --force ${volume.name}`, signal).catch(() => undefined)
+  await Promise.all(linstor.nodesOf(volume).map(demote))
   store.remove('virtualmachineinstances', DEMO_NAMESPACE, volume.name)
   // A command of LINSTOR would undo those that follow.
   await sleep(stretched(RESTART_MS), undefined, { signal })
