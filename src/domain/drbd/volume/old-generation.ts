@@ -4,6 +4,7 @@
  * A writer that continues without a replica starts a new data generation, so DRBD resyncs that replica later. But one that has lost all its
  * replicas resumes in the old generation (seen on DRBD 9.3.3). A replica that is absent then looks complete at its return, and is not.
  */
+import type { StorageEntry } from '../../../consensus/wire/storage-report.ts'
 import { type Connection, connectionTo, hasDisk, isConnectedUpToDate, isDiskless, isDisklessPeer, type Resource } from '../model.ts'
 import { SUSPICION_SETTLE_MS } from '../times.ts'
 import { endTo, type PeerReport, type RepairReading } from './suspicion.ts'
@@ -52,13 +53,18 @@ export function nextMirrors(
 const absentMirrors = ({ peers }: Mirrors, resource: Resource): readonly string[] =>
   peers.filter((peer) => connectionTo(resource, peer)?.connectionState !== 'Connected')
 
+/** A report has no flag for this state. An UpToDate replica that is suspect looks the same, and must not be read either. */
+const isOutdated = (end: StorageEntry | undefined): boolean =>
+  end?.repair !== undefined && !end.isOwnUpToDate && !end.isClient && end.repair.isUnready !== true
+
 /**
  * The writes that hung at the last loss go only to the replicas that the writer had then. Another one that has caught up since is UpToDate
- * without them. So it is not read until the others have had the time to mark them, and show no mark.
+ * without them. So it is not read until the others have had the time to mark them, and show no mark. They also miss a replica that
+ * DRBD has outdated during the freeze, and makes UpToDate as the writer reconnects.
  */
 export function lateReplicas(
   { mirrors, unread = new Set() }: { readonly mirrors?: Mirrors | undefined; readonly unread?: ReadonlySet<string> | undefined },
-  { connections }: Resource,
+  { connections, suspended }: Resource,
   reportOf: RepairReading['reportOf'],
 ): ReadonlySet<string> {
   if (mirrors === undefined) return new Set()
@@ -66,7 +72,11 @@ export function lateReplicas(
     const settledAtMs = (mirrors.resumedAtMs ?? -Infinity) + SUSPICION_SETTLE_MS
     const mayHaveMarks = (report: PeerReport | undefined, peer: string): boolean =>
       report === undefined || report.receivedAtMs < settledAtMs || endTo(report, peer)?.repair?.hasMarks === true
-    return new Set([...unread].filter((peer) => mirrors.peers.some((other) => other !== peer && mayHaveMarks(reportOf(other), peer))))
+    const unsettled = [...unread].filter((peer) => mirrors.peers.some((other) => other !== peer && mayHaveMarks(reportOf(other), peer)))
+    const mayRise = ({ peer, connectionState }: Connection): boolean =>
+      connectionState !== 'Connected' && mirrors.peers.includes(peer) && isOutdated(reportOf(peer)?.ends[0])
+    const rising = suspended.fencing && connections.some(isConnectedUpToDate) ? connections.filter(mayRise) : []
+    return new Set([...unsettled, ...rising.map(({ peer }) => peer)])
   }
   const isDetached = (peer: string): boolean => reportOf(peer)?.ends[0]?.isDetached === true
   // DRBD thaws the writer for such a replica too, and it then needs another one to read.
