@@ -1,7 +1,7 @@
 /** The order of reconnects beside a diskless writer. Each of these left a VM down or a replica behind on real DRBD. */
 import { expect, test } from 'vitest'
 import { copyAnew } from '../../src/testbed/sim/world/mesh-changes.ts'
-import { type Mesh, meshSideOn } from '../../src/testbed/sim/world/mesh.ts'
+import { endTo, type Mesh, meshSideOn } from '../../src/testbed/sim/world/mesh.ts'
 import { Site, type SitePlan } from '../bench/site-life/site.ts'
 
 const VMS = 6
@@ -110,4 +110,32 @@ test('each of two suspect replicas costs one full copy, although DRBD prefers th
   await site.wait(300_000)
   expect([countOf(site, 'drbd copy-all'), site.suspects, site.harm([]).violations]).toEqual([2, [], []])
   expect(site.world.volumes.flatMap(({ sides }) => sides.flatMap(({ ends }) => ends)).some(({ isPaused }) => isPaused)).toBe(false)
+})
+
+test('the marks that a resync leaves for a third replica cause no alarm and no copy, also after a restart of the agent', async () => {
+  const site = await siteOf({ volumes: [{ home: 'b2', replicas: ['a1', 'a2', 'b1'] }] })
+  const volume = site.world.volumes[0] as Mesh
+  copyAnew(volume, indexOf(site, 'b1'), 15_000)
+  await site.wait(20_000)
+  site.apply({ kind: 'install', target: 'b1', backMs: 500 })
+  await site.wait(30_000)
+  expect(meshSideOn(volume, indexOf(site, 'b1'))?.ends.some(({ marks }) => marks > 0)).toBe(true)
+  expect(site.world.nodes.flatMap(({ storage }) => [...(storage?.runtime.saved(volume.name)?.differing ?? [])])).toEqual([])
+  expect([site.suspects, site.harm([])]).toMatchObject([[], { violations: [], down: 0, copiedKib: 0 }])
+})
+
+test('a frozen writer does not read a replica that DRBD has outdated meanwhile, until that is repaired', async () => {
+  const site = await siteOf()
+  cutStorage(site, 'b2', ['b1'])
+  await site.wait(4_000)
+  const outdated = site.world.volumes.flatMap((volume) => meshSideOn(volume, indexOf(site, 'b1')) ?? [])
+  expect(new Set(outdated.map(({ disk }) => disk))).toEqual(new Set(['Outdated']))
+  // DRBD resumes the writer at the reconnect, before any agent can act.
+  const writers = site.world.volumes.flatMap((volume) => meshSideOn(volume, indexOf(site, 'b2')) ?? [])
+  expect(writers.filter((side) => side.isFrozen && endTo(side, indexOf(site, 'b1'))?.isUnread)).toHaveLength(VMS)
+  for (const side of outdated) side.missesNextWrite = true
+  site.apply({ kind: 'heal' })
+  await site.wait(20_000)
+  expect([countOf(site, 'drbd copy-marked'), countOf(site, 'drbd reads-on'), site.suspects]).toEqual([VMS, VMS, []])
+  expect([...site.world.counts.keys()].filter((name) => name.startsWith('exception'))).toEqual([])
 })

@@ -101,6 +101,8 @@ export interface PeerSignals {
   readonly peerDiskRose?: number
   /** A resync from this peer began. */
   readonly resyncedFrom?: number
+  /** A resync to this peer began. */
+  readonly resyncedTo?: number
   /** The peer is UpToDate again, and I/O has been suspended for as long as it was not. DRBD sends every write to an UpToDate peer. */
   readonly returnedInTime?: number | undefined
   /** This end closed the connection while it was up, usually for a command, and has not opened it since. */

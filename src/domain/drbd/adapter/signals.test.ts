@@ -54,8 +54,8 @@ test.each([
 })
 
 test('only a copy of every block counts as a full copy, and the end of a copy is no rise', () => {
-  expect(signalsIn('full-copy')).toEqual({ a1: [], b1: ['resyncedFrom a1', 'fullCopyBegan'], a2: [] })
-  expect(signalsIn('marked-copy')).toEqual({ a1: [], b1: ['resyncedFrom a1'], a2: [] })
+  expect(signalsIn('full-copy')).toEqual({ a1: ['resyncedTo b1'], b1: ['resyncedFrom a1', 'fullCopyBegan'], a2: [] })
+  expect(signalsIn('marked-copy')).toEqual({ a1: ['resyncedTo b1'], b1: ['resyncedFrom a1'], a2: [] })
 })
 
 test('a rise from Inconsistent is a disturbance, unless a resync has ended on that connection', () => {
@@ -70,12 +70,12 @@ change device name:v1b1 volume:0 disk:UpToDate`
 
 test('a detach is a disturbance at both ends', () => {
   const detach = 'change device name:v0a1 volume:0 disk:Diskless\nchange peer-device name:v0b1 peer-node-id:0 volume:0 peer-disk:Diskless'
-  expect(signalsIn('marked-copy', detach)).toMatchObject({ a1: ['disturbed'], b1: ['resyncedFrom a1', 'disturbed'] })
+  expect(signalsIn('marked-copy', detach)).toMatchObject({ a1: ['resyncedTo b1', 'disturbed'], b1: ['resyncedFrom a1', 'disturbed'] })
 })
 
 test('a resync of no block is no copy', () => {
   const empty = 'change peer-device name:v0a1 peer-node-id:1 volume:0 replication:SyncTarget out-of-sync:0'
-  expect(signalsIn('marked-copy', empty)['a1']).toEqual([])
+  expect(signalsIn('marked-copy', empty)['a1']).toEqual(['resyncedTo b1'])
 })
 
 test('a connection counts as closed by a command only if it was up, and until it is opened again', () => {

@@ -152,7 +152,8 @@ export class SignalDetector {
     if (isOnlyDisk && wasDisk === 'UpToDate' && disk === 'Consistent') this.#signal(followed, 'disturbed')
     if (replication?.startsWith('Verify') === true) this.#peerSignal(followed, peer, 'verified')
     // Beside a resync from one replica, DRBD runs an empty one from each other.
-    if (replication === 'SyncTarget' && fields.get('out-of-sync') !== '0') this.#peerSignal(followed, peer, 'resyncedFrom')
+    if (isResync(replication) && fields.get('out-of-sync') !== '0')
+      this.#peerSignal(followed, peer, replication === 'SyncTarget' ? 'resyncedFrom' : 'resyncedTo')
     const isAllMarked = Number(fields.get('out-of-sync')) >= Number(followed.devices.get(volume)?.get('size'))
     if (replication === 'StartingSyncT' || (replication === 'SyncTarget' && isAllMarked)) known.set('is-copied', 'yes')
     if (replication === 'Off') known.delete('is-copied')

@@ -8,6 +8,7 @@ import { distrust, isTrusted, type ReplicaMemory } from './memory.ts'
 import { type Connection, hasDisk, isConnectedUpToDate, isConsistent, isDetached, isDisklessPeer, type Resource } from '../model.ts'
 import { type Accusations, accusedInFull } from './accusations.ts'
 import type { Mirrors } from './old-generation.ts'
+import type { StaleMarks } from './stale-marks.ts'
 import type { Suspicion } from './suspicion.ts'
 import { hasJustLostPeer } from './verdict.ts'
 
@@ -50,6 +51,7 @@ export interface SavedVolume extends Accusations {
   readonly rollbackSource?: string | undefined
   /** See `nextDiffering`. */
   readonly differing?: ReadonlySet<string> | undefined
+  readonly staleMarks?: StaleMarks | undefined
   /** Set while it is a diskless Primary. */
   readonly mirrors?: Mirrors | undefined
   /** Peers from which this agent has turned reads off. */

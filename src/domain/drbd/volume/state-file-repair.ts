@@ -23,17 +23,19 @@ export function repairAsJson({
   accused,
   awaitingResync,
   differing,
+  staleMarks,
   mirrors,
   unread,
   paused,
 }: SavedVolume): object | undefined {
-  if (!suspicion && !accused && !awaitingResync && !differing && !mirrors && !unread?.size && !paused?.size) return undefined
+  if (!suspicion && !accused && !awaitingResync && !differing && !staleMarks && !mirrors && !unread?.size && !paused?.size) return undefined
   return {
     ...(suspicion && { suspicion: suspicion.kind, rollbackSource }),
     accused: listOf(accused?.keys()),
     chosenOver: listOf([...(accused ?? [])].flatMap(([peer, { isChosen }]) => (isChosen ? [peer] : []))),
     awaitingResync: listOf(awaitingResync),
     differing: listOf(differing),
+    staleMarks: listOf(staleMarks?.keys()),
     mirrors: listOf(mirrors?.peers),
     ...(mirrors?.hasLostAll === true && { hasLostAll: true }),
     unread: listOf(unread),
@@ -84,6 +86,7 @@ export function repairOf(saved: SavedVolume, file: Fields, name: string, isSameB
   const { suspicion, rollbackSource, hasLostAll } = stored
   const chosenOver = accusedInFull(undefined, setOf(stored['chosenOver']) ?? [], -Infinity, true)
   const mirrors = isSameBoot ? setOf(stored['mirrors']) : undefined
+  const stale = isSameBoot ? setOf(stored['staleMarks']) : undefined
   const fields: Partial<SavedVolume> = {
     memory,
     suspicion:
@@ -100,6 +103,7 @@ export function repairOf(saved: SavedVolume, file: Fields, name: string, isSameB
     ),
     awaitingResync: setOf(stored['awaitingResync']),
     differing: setOf(stored['differing']),
+    staleMarks: stale && new Map([...stale].map((peer) => [peer, Infinity])),
     mirrors: mirrors && { peers: [...mirrors], hasLostAll: hasLostAll === true },
     // A reboot restores every option.
     unread: isSameBoot ? setOf(stored['unread']) : undefined,

@@ -351,7 +351,11 @@ function changeDisk(mesh: Mesh, side: MeshSide, events: MeshEvents): void {
     const source = sources.find(({ node }) => node === side.syncSource) ?? sources[0]
     if (source?.node !== side.syncSource) side.syncSource = undefined
     const end = source && endTo(side, source.node)
-    if (end && side.resyncsFrom !== end.peer) signalOn(mesh, side, end, 'resyncedFrom')
+    const back = source && endTo(source, side.node)
+    if (end && back && side.resyncsFrom !== end.peer) {
+      signalOn(mesh, side, end, 'resyncedFrom')
+      signalOn(mesh, source, back, 'resyncedTo')
+    }
     if (source && side.isCopyDue === true) signal(mesh, side, 'fullCopyBegan')
     if (source) side.isCopyDue = false
     side.resyncsFrom = source?.node
@@ -364,6 +368,8 @@ function changeDisk(mesh: Mesh, side: MeshSide, events: MeshEvents): void {
       const ends = [endTo(side, peer.node), endTo(peer, side.node)]
       if (ends[1]) ends[1].peerResyncs += 1
       for (const one of ends) if (one) one.marks = 0
+      // Seen on DRBD 9.3.3: the target marks what it receives for a third replica, and some of those marks stay.
+      if (ends[0] && mesh.hasReconnectRaces === true && peer !== source && peer.part === 'replica') ends[0].marks = 1
       if (peer.disk === 'UpToDate' && peer.claim !== side.claim) for (const one of ends) if (one) one.connection = 'Connecting'
     }
     if ((hadNewest || !side.isGapHidden) && !mesh.sides.some(({ head }) => contains(head, mesh.acknowledged))) events.lost(mesh, side)

@@ -1,0 +1,48 @@
+/** b1 is resynced from a1, and a2 has a third replica. */
+import { expect, test } from 'vitest'
+import { AWAY, type End, volumeWith } from '../../../../test/support/repair-readings.ts'
+import { markedKib, type Resource } from '../model.ts'
+import { nextStaleMarks, type StaleMarks, withoutStaleMarks } from './stale-marks.ts'
+
+const SOURCE: End = { signals: { resyncedFrom: 1 } }
+const copying = volumeWith({ a1: SOURCE, a2: { outOfSyncKib: 40 } }, { disk: 'Inconsistent' })
+const copied = (a2: End, a1: End = {}): Resource => volumeWith({ a1: { ...SOURCE, ...a1 }, a2 })
+const withMarks = copied({ outOfSyncKib: 80 })
+
+/** The marks for a1 and for a2 that count in the last reading. */
+function marksAfter(readings: readonly Resource[], suspect = '', saved?: StaleMarks) {
+  const next = (stale: StaleMarks | undefined, reading: Resource, index: number) =>
+    nextStaleMarks(stale, reading, readings[index - 1], (peer) => peer === suspect)
+  return withoutStaleMarks(readings.at(-1) as Resource, readings.reduce(next, saved)).connections.map(markedKib)
+}
+
+test('marks for the third replica do not count after the resync, but those for the source do', () => {
+  expect(marksAfter([copying, copied({ outOfSyncKib: 80 }, { outOfSyncKib: 4 })])).toEqual([4, 0])
+})
+
+test('a resync that fits between two readings leaves stale marks too', () => {
+  expect(marksAfter([volumeWith({ a1: {}, a2: {} }), { ...withMarks, resyncs: 1 }])).toEqual([0, 0])
+})
+
+test('all marks count without a resync, after a resync from a suspect replica, and for a replica that was away', () => {
+  expect(marksAfter([copied({}), withMarks])).toEqual([0, 80])
+  expect(marksAfter([copying, withMarks], 'a1')).toEqual([0, 80])
+  expect(marksAfter([copying, copied({ ...AWAY, outOfSyncKib: 80 })])).toEqual([0, 80])
+})
+
+test('a new mark counts, also after writes have cleared some stale ones', () => {
+  expect(marksAfter([copying, withMarks, copied({ outOfSyncKib: 20 }), copied({ outOfSyncKib: 24 })])).toEqual([0, 4])
+})
+
+test('a lost connection does not turn stale marks into missed writes', () => {
+  expect(marksAfter([copying, withMarks, copied({ ...AWAY, outOfSyncKib: 80 })])).toEqual([0, 0])
+})
+
+test.each(['verified', 'resyncedTo', 'resyncedFrom'])('all marks count again after the signal %s', (kind) => {
+  expect(marksAfter([copying, withMarks, copied({ outOfSyncKib: 8, signals: { [kind]: 2 } })])).toEqual([0, 8])
+})
+
+test('a new process takes the amount from its first reading', () => {
+  const readings = [80, 84].map((outOfSyncKib) => volumeWith({ a1: {}, a2: { outOfSyncKib } }))
+  expect(marksAfter(readings, '', new Map([['a2', Infinity]]))).toEqual([0, 4])
+})

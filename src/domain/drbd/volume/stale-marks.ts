@@ -1,0 +1,52 @@
+/**
+ * Hides the marks that a resync leaves for a third replica (docs/protocol/suspect-replicas.md, "Stale marks"). Pure.
+ *
+ * A resync target marks each block that it receives for every other replica, and DRBD often fails to clear those marks. They show no
+ * missing write: the source has the same blocks, and its own marks for the third replica still count.
+ */
+import { type Connection, connectionTo, hasDisk, markedKib, type Resource } from '../model.ts'
+
+/** In KiB, by peer. A new process knows only the peers, so its amounts are infinite until the first reading. */
+export type StaleMarks = ReadonlyMap<string, number>
+
+/** The peer from which a resync has ended since the previous reading. */
+function sourceOf(resource: Resource, previous: Resource | undefined): string | undefined {
+  if (!previous || !hasDisk(resource, 'UpToDate')) return undefined
+  if (!hasDisk(previous, 'Inconsistent') && previous.resyncs === resource.resyncs) return undefined
+  const last = Math.max(...resource.connections.map(({ signals }) => signals?.resyncedFrom ?? 0))
+  return resource.connections.find(({ signals }) => signals?.resyncedFrom === last)?.peer
+}
+
+/** After a resync or a verify between these two replicas, every mark counts again. */
+const isCompared = ({ signals }: Connection, before: Connection | undefined): boolean =>
+  (['resyncedFrom', 'resyncedTo', 'verified'] as const).some((kind) => signals?.[kind] !== before?.signals?.[kind])
+
+/** Both readings are as DRBD shows them. */
+export function nextStaleMarks(
+  before: StaleMarks | undefined,
+  resource: Resource,
+  previous: Resource | undefined,
+  isSuspect: (peer: string) => boolean,
+): StaleMarks | undefined {
+  const source = sourceOf(resource, previous)
+  const staleKib = (one: Connection): number => {
+    const { peer, connectionState } = one
+    if (source !== undefined && peer !== source && connectionState === 'Connected' && !isSuspect(source)) return markedKib(one)
+    // A write to a marked block clears its mark.
+    return isCompared(one, previous && connectionTo(previous, peer)) ? 0 : Math.min(before?.get(peer) ?? 0, markedKib(one))
+  }
+  if (source === undefined && before === undefined) return undefined
+  const stale = resource.connections.map((one) => [one.peer, staleKib(one)] as const).filter(([, kib]) => kib > 0)
+  return stale.length > 0 ? new Map(stale) : undefined
+}
+
+export function withoutStaleMarks(resource: Resource, stale: StaleMarks | undefined): Resource {
+  if (stale === undefined) return resource
+  const connections = resource.connections.map((one) => {
+    if (!stale.has(one.peer)) return one
+    // The rules read only the sum of a connection's marks.
+    const leftKib = markedKib(one) - (stale.get(one.peer) ?? 0)
+    return { ...one, volumes: one.volumes.map((volume, index) => ({ ...volume, outOfSyncKib: index === 0 ? leftKib : 0 })) }
+  })
+  return { ...resource, connections }
+}
