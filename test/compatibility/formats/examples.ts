@@ -234,7 +234,7 @@ const volume: Full<SavedVolume> = {
   rollbackSource: 'b1',
   accused: new Map([['b1', { need: 'full', atMs: 5, signal: 0, isChosen: true }]]),
   awaitingResync: peers,
-  staleMarks: new Map([...peers].map((peer) => [peer, Infinity])),
+  staleMarks: new Map([...peers].map((peer) => [peer, 80])),
   differing: peers,
   mirrors: { peers: ['b1'], hasLostAll: true },
   unread: peers,

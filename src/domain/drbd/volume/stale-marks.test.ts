@@ -38,11 +38,23 @@ test('a lost connection does not turn stale marks into missed writes', () => {
   expect(marksAfter([copying, withMarks, copied({ ...AWAY, outOfSyncKib: 80 })])).toEqual([0, 0])
 })
 
-test.each(['verified', 'resyncedTo', 'resyncedFrom'])('all marks count again after the signal %s', (kind) => {
+test('a mark counts after a reconnect, even if no reading showed that the stale ones were erased', () => {
+  expect(marksAfter([copying, withMarks, copied({ outOfSyncKib: 4, losses: 1 })])).toEqual([0, 4])
+  expect(marksAfter([copying, withMarks, copied({ ...AWAY, outOfSyncKib: 80 }), copied({ outOfSyncKib: 4 })])).toEqual([0, 4])
+})
+
+test('the marks of a following resync from this replica count', () => {
+  expect(marksAfter([copying, copied({ replicationState: 'SyncSource', outOfSyncKib: 9_000 })])).toEqual([0, 9_000])
+})
+
+test('after a verify, only the differences that it found count', () => {
+  expect(marksAfter([copying, withMarks, copied({ outOfSyncKib: 88, signals: { verified: 2 } })])).toEqual([0, 8])
+})
+
+test.each(['resyncedTo', 'resyncedFrom'])('all marks count again after the signal %s', (kind) => {
   expect(marksAfter([copying, withMarks, copied({ outOfSyncKib: 8, signals: { [kind]: 2 } })])).toEqual([0, 8])
 })
 
-test('a new process takes the amount from its first reading', () => {
-  const readings = [80, 84].map((outOfSyncKib) => volumeWith({ a1: {}, a2: { outOfSyncKib } }))
-  expect(marksAfter(readings, '', new Map([['a2', Infinity]]))).toEqual([0, 4])
+test('a new process hides only the saved amount', () => {
+  expect(marksAfter([volumeWith({ a1: {}, a2: { outOfSyncKib: 200 } })], '', new Map([['a2', 80]]))).toEqual([0, 120])
 })

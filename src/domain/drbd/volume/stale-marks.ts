@@ -6,7 +6,7 @@
  */
 import { type Connection, connectionTo, hasDisk, markedKib, type Resource } from '../model.ts'
 
-/** In KiB, by peer. A new process knows only the peers, so its amounts are infinite until the first reading. */
+/** In KiB, by peer. */
 export type StaleMarks = ReadonlyMap<string, number>
 
 /** The peer from which a resync has ended since the previous reading. */
@@ -17,9 +17,12 @@ function sourceOf(resource: Resource, previous: Resource | undefined): string | 
   return resource.connections.find(({ signals }) => signals?.resyncedFrom === last)?.peer
 }
 
-/** After a resync or a verify between these two replicas, every mark counts again. */
-const isCompared = ({ signals }: Connection, before: Connection | undefined): boolean =>
-  (['resyncedFrom', 'resyncedTo', 'verified'] as const).some((kind) => signals?.[kind] !== before?.signals?.[kind])
+/** A handshake erases the marks, and a resync between these two replicas copies them. */
+function isCleared({ connectionState, losses, signals }: Connection, before: Connection | undefined): boolean {
+  const hasReconnected =
+    before !== undefined && connectionState === 'Connected' && (before.connectionState !== 'Connected' || before.losses !== losses)
+  return hasReconnected || signals?.resyncedFrom !== before?.signals?.resyncedFrom || signals?.resyncedTo !== before?.signals?.resyncedTo
+}
 
 /** Both readings are as DRBD shows them. */
 export function nextStaleMarks(
@@ -30,10 +33,11 @@ export function nextStaleMarks(
 ): StaleMarks | undefined {
   const source = sourceOf(resource, previous)
   const staleKib = (one: Connection): number => {
-    const { peer, connectionState } = one
-    if (source !== undefined && peer !== source && connectionState === 'Connected' && !isSuspect(source)) return markedKib(one)
+    const { peer, volumes } = one
+    const isThird = peer !== source && volumes.every(({ replicationState }) => replicationState === 'Established')
+    if (source !== undefined && isThird && !isSuspect(source)) return markedKib(one)
     // A write to a marked block clears its mark.
-    return isCompared(one, previous && connectionTo(previous, peer)) ? 0 : Math.min(before?.get(peer) ?? 0, markedKib(one))
+    return isCleared(one, previous && connectionTo(previous, peer)) ? 0 : Math.min(before?.get(peer) ?? 0, markedKib(one))
   }
   if (source === undefined && before === undefined) return undefined
   const stale = resource.connections.map((one) => [one.peer, staleKib(one)] as const).filter(([, kib]) => kib > 0)

@@ -35,7 +35,7 @@ export function repairAsJson({
     chosenOver: listOf([...(accused ?? [])].flatMap(([peer, { isChosen }]) => (isChosen ? [peer] : []))),
     awaitingResync: listOf(awaitingResync),
     differing: listOf(differing),
-    staleMarks: listOf(staleMarks?.keys()),
+    staleMarks: staleMarks && Object.fromEntries(staleMarks),
     mirrors: listOf(mirrors?.peers),
     ...(mirrors?.hasLostAll === true && { hasLostAll: true }),
     unread: listOf(unread),
@@ -86,7 +86,7 @@ export function repairOf(saved: SavedVolume, file: Fields, name: string, isSameB
   const { suspicion, rollbackSource, hasLostAll } = stored
   const chosenOver = accusedInFull(undefined, setOf(stored['chosenOver']) ?? [], -Infinity, true)
   const mirrors = isSameBoot ? setOf(stored['mirrors']) : undefined
-  const stale = isSameBoot ? setOf(stored['staleMarks']) : undefined
+  const stale = Object.entries(fieldsOf((isSameBoot ? stored['staleMarks'] : undefined) ?? {}, `repair.${name}.staleMarks`))
   const fields: Partial<SavedVolume> = {
     memory,
     suspicion:
@@ -103,7 +103,7 @@ export function repairOf(saved: SavedVolume, file: Fields, name: string, isSameB
     ),
     awaitingResync: setOf(stored['awaitingResync']),
     differing: setOf(stored['differing']),
-    staleMarks: stale && new Map([...stale].map((peer) => [peer, Infinity])),
+    staleMarks: stale.length > 0 ? new Map(stale.map(([peer, kib]) => [peer, Number(kib) || 0])) : undefined,
     mirrors: mirrors && { peers: [...mirrors], hasLostAll: hasLostAll === true },
     // A reboot restores every option.
     unread: isSameBoot ? setOf(stored['unread']) : undefined,
