@@ -81,4 +81,6 @@ test('pending requests count only once DRBD has set the reads aside, and also on
   const killAt = (connectionState: 'NetworkFailure' | 'Unconnected') =>
     nextKill(undefined, volumeWith({ b1: { ...AWAY, connectionState } }, own))
   expect([killAt('NetworkFailure'), killAt('Unconnected')]).toEqual([undefined, 'due'])
+  const client = { ...AWAY, connectionState: 'NetworkFailure', isPeerClient: true } as const
+  expect(nextKill(undefined, volumeWith({ b1: AWAY, a2: client }, own))).toBe('due')
 })

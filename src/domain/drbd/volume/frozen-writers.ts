@@ -67,5 +67,5 @@ export function nextKill(before: Kill, resource: Resource): Kill {
   const isTarget = hasDisk(resource, 'Inconsistent') || hasDisk(resource, 'Outdated')
   if (resource.hasStrandedRequests !== true || !isTarget) return before === 'due' ? before : undefined
   // DRBD retries reads, and stops counting them once it has cleaned up the lost connection.
-  return before ?? (resource.connections.every(({ connectionState }) => CLEANED_UP.has(connectionState)) ? 'due' : undefined)
+  return before ?? (resource.connections.every((one) => isDisklessPeer(one) || CLEANED_UP.has(one.connectionState)) ? 'due' : undefined)
 }
