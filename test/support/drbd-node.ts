@@ -43,6 +43,7 @@ export function planFactsOf(membership: Membership, saved: SavedVolume, ...leavi
   for (const node of leaving) made.hear(node, heartbeat(membership, 1, { isLeaving: true, killedEpoch: 1 }), nowMs)
   const nobody = (): ReadonlySet<string> => new Set()
   const none = {
+    dueBitmapUuid: () => undefined,
     currentReplicas: nobody,
     goodReplicas: nobody,
     tried: nobody(),

@@ -17,6 +17,7 @@ interface ToPeer {
  * - `secondary-force`: demotes. It acknowledges the writes that are in flight, so the workloads must be paused first. Later writes fail.
  * - `copy-marked` / `copy-all`: overwrites the peer's marked blocks, or all of them, with those of this replica.
  * - `pause-resync` / `resume-resync`: whether this replica and that peer may resync each other. Writes are not affected.
+ * - `get-gi`: prints the generation UUIDs towards this peer, and changes nothing.
  * - `reads-off` / `reads-on`: whether a node without a disk reads from this peer.
  */
 export type DrbdCommand =
@@ -27,6 +28,7 @@ export type DrbdCommand =
   | ({ readonly kind: 'relock' } & ToPeer)
   | ({ readonly kind: 'connect'; readonly isGivingUp?: boolean } & ToPeer)
   | ({ readonly kind: 'copy-marked' | 'copy-all' | 'pause-resync' | 'resume-resync'; readonly volumes: readonly number[] } & ToPeer)
+  | ({ readonly kind: 'get-gi'; readonly volume: number } & ToPeer)
   | ({ readonly kind: 'reads-off' | 'reads-on' } & ToPeer)
   | { readonly kind: 'resume-io'; readonly resource: string; readonly minor: number }
   | { readonly kind: 'quorum-off' | 'quorum-back'; readonly resource: string; readonly former: string }
@@ -57,6 +59,8 @@ export function commandLine(command: DrbdCommand): readonly string[] {
     case 'pause-resync':
     case 'resume-resync':
       return [command.kind.replace('resync', 'sync'), command.resource, String(command.peerNodeId), String(command.volumes[0])]
+    case 'get-gi':
+      return ['get-gi', command.resource, String(command.peerNodeId), String(command.volume)]
     case 'reads-off':
     case 'reads-on':
       return [

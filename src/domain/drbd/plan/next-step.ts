@@ -16,7 +16,7 @@ import {
 } from './diskless-peers.ts'
 import type { ShownResource } from '../adapter/show.ts'
 import { planHold } from './hold.ts'
-import { planCopy, planPause, planReads, planReconnect, planRetry } from './repair.ts'
+import { planBitmapUuid, planCopy, planPause, planReads, planReconnect, planRetry } from './repair.ts'
 import { readAtMsOf } from '../adapter/snapshot.ts'
 import type { SurvivorView } from './survivor-view.ts'
 import { doubtAboutData, planPromotion, planSurvivor } from './survivor.ts'
@@ -43,7 +43,8 @@ export function nextStep(facts: PlanFacts, snapshot: KnownDrbd, resource: Resour
     planReconnect(resource, stalls, nowMs) ??
     (copies && planRetry(resource, refusals, mayConnect, nowMs)) ??
     planPause(view, copies && facts.saved.suspicion?.kind) ??
-    (copies && planCopy(view))
+    (copies && planCopy(view)) ??
+    planBitmapUuid(resource, facts.dueBitmapUuid())
   return repair ? { ...repair, isFree: isFree(step) } : step
 }
 

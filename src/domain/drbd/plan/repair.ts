@@ -13,6 +13,7 @@ import {
   markedKib,
   type Resource,
 } from '../model.ts'
+import type { BitmapUuid } from '../volume/bitmap-uuids.ts'
 import { isFreezing, optionsOf } from '../volume/freeze-mode.ts'
 import { isRetryDue, type Refusals } from '../volume/refusals.ts'
 import { accusationIn } from '../volume/suspicion.ts'
@@ -175,6 +176,21 @@ export function planReconnect(resource: Resource, stalls: Stalls, nowMs: number)
     command: { kind: 'disconnect-force', resource: resource.name, peer, peerNodeId },
     why: stuck.connectionState === 'Connecting' ? `only ${peer} has completed the handshake` : `the resync with ${peer} does not begin`,
   }
+}
+
+/** @param due the peer whose turn it is, on all of this node's volumes */
+export function planBitmapUuid({ name, connections, volumes }: Resource, due: readonly [string, BitmapUuid] | undefined): Run | undefined {
+  const connection = connections.find(({ peer }) => peer === due?.[0])
+  if (connection?.connectionState !== 'Connected') return undefined
+  const { peer, peerNodeId } = connection
+  const target = { resource: name, peer, peerNodeId }
+  return due?.[1].kind === 'stale'
+    ? {
+        kind: 'run',
+        command: { kind: 'disconnect-force', ...target },
+        why: `a new handshake with ${peer} spares its next return a full copy`,
+      }
+    : { kind: 'run', command: { kind: 'get-gi', ...target, volume: volumes[0]?.volume ?? 0 }, why: `the resync to ${peer} has ended` }
 }
 
 export function planRetry(

@@ -23,6 +23,7 @@ import {
 import type { ShownResource } from '../adapter/show.ts'
 import type { SurvivorView } from './survivor-view.ts'
 import { suspectPeers } from '../volume/accusations.ts'
+import type { BitmapUuid } from '../volume/bitmap-uuids.ts'
 import { heldPeers } from './hold.ts'
 import { canStopReads, type RepairView } from './repair.ts'
 import { lateReplicas } from '../volume/old-generation.ts'
@@ -48,6 +49,8 @@ export interface PlanFacts {
   readonly refusals: Refusals
   /** Undefined while repairs are turned off or suspended. */
   readonly copies: Pick<RepairView, 'mayCopyInFull' | 'lastCopy'> | undefined
+  /** See `takeTurnToReconnect`. */
+  readonly dueBitmapUuid: () => readonly [peer: string, BitmapUuid] | undefined
   readonly acked: KeptReplicas['acked']
   readonly reports: StorageReports
   /** Unfenced nodes whose replica of a resource is current. */

@@ -1,5 +1,6 @@
-/** Gives out the turns for full copies. Each takes hours, and its target is of no use meanwhile, so a node takes part in one at a time. */
+/** Gives out the turns for full copies and for planned reconnects. Each leaves a volume unprotected, so a node does one at a time. */
 import type { StorageEntry } from '../../../consensus/wire/storage-report.ts'
+import { type BitmapUuid, isDue } from '../volume/bitmap-uuids.ts'
 import type { UpVolume } from './volume.ts'
 import { COPY_TURN_MS } from '../times.ts'
 
@@ -20,4 +21,11 @@ export function takeTurnToCopy(volume: UpVolume, all: readonly UpVolume[], ofTar
     ofTarget.every(({ repair }) => repair?.suspicion !== 'copying') &&
     all.every((other) => other === volume || !(other.isCopying(nowMs) || goesFirst(other)))
   )
+}
+
+/** @returns the connection of this volume whose bitmap UUID may be checked or cleared now */
+export function takeTurnToReconnect(volume: UpVolume, all: readonly UpVolume[], nowMs: number): readonly [string, BitmapUuid] | undefined {
+  const dueOf = ({ bitmapUuids }: UpVolume) => [...bitmapUuids].find(([, known]) => isDue(known, nowMs))
+  const due = dueOf(volume)
+  return due && all.find(dueOf) === volume && all.every((other) => other === volume || other.saved.touched.size === 0) ? due : undefined
 }

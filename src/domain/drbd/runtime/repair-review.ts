@@ -2,6 +2,7 @@
 import { type Connection, isSameData, isDisklessPeer } from '../model.ts'
 import { isCurrentReplica } from '../../../consensus/wire/storage-report.ts'
 import { type AccusationReading, accusedInFull, nextAccusations, suspectPeers } from '../volume/accusations.ts'
+import { nextBitmapUuids } from '../volume/bitmap-uuids.ts'
 import { isWriting, nextMirrors } from '../volume/old-generation.ts'
 import { nextProgress } from '../volume/resync-progress.ts'
 import type { SavedVolume } from '../volume/saved-volume.ts'
@@ -15,6 +16,8 @@ import type { Volumes } from './volumes.ts'
 export type RepairFacts = Pick<AccusationReading, 'self' | 'reportOf' | 'isFenced' | 'isTakenOver' | 'nowMs'> & {
   /** Whether an operator has accepted this replica for the present fence of that peer. */
   readonly isApprovedOver: (peer: string) => boolean
+  /** Whether this agent may close and open the connection to that peer, if nothing is wrong with the volume. */
+  readonly mayReconnect?: (peer: string) => boolean
   /** The priority of the volume's pods on this node. */
   readonly ownPriority?: () => number
 }
@@ -68,6 +71,8 @@ export function reviewRepair(volume: UpVolume, volumes: Volumes, facts: RepairFa
     ),
   } satisfies Partial<SavedVolume>
   volumes.change(volume, change, !isSameData(repairAsJson(saved), repairAsJson({ ...saved, ...change })))
+  const isInDoubt = suspects.size > 0 || [suspicion, change.differing, change.awaitingResync].some((one) => one !== undefined)
+  volume.bitmapUuids = nextBitmapUuids(volume.bitmapUuids, reading, (peer) => !isInDoubt && facts.mayReconnect?.(peer) === true)
   Object.assign(volume, { suspects, overruled, stalls, previous: resource, resync: nextProgress(volume.resync, resource, nowMs) })
   const priority = suspects.size === 0 ? undefined : writerPriority(volume, facts)
   if (priority !== volume.priority) volumes.outdate(Object.assign(volume, { priority }))

@@ -30,7 +30,7 @@ import { currentReplicas, goodReplicas, type StorageFacts, storageProof } from '
 import { unreadyReplicas } from '../plan/hold.ts'
 import { type PlanFacts, reportOn, verdictOf } from '../plan/views.ts'
 import { readAtMsOf } from '../adapter/snapshot.ts'
-import { takeTurnToCopy } from './copy-turns.ts'
+import { takeTurnToCopy, takeTurnToReconnect } from './copy-turns.ts'
 import type { PeerReports } from './peer-reports.ts'
 import type { PodVolumes } from './pod-volumes.ts'
 import { reviewRepair } from './repair-review.ts'
@@ -119,6 +119,7 @@ export class VolumeReview {
       isApprovedOver: (peer) =>
         now !== undefined && saved.approval?.fences.has(peer) === true && approvedBy(saved.approval, now) !== undefined,
       isTakenOver: (peer) => now !== undefined && isSettled(verdict, now, peer),
+      mayReconnect: (peer) => [this.#self, peer].every(isVoter) && this.mayRepair() && !state.brakes.isDryRun,
       ownPriority: () => this.#options.priorities?.priorityOf(name) ?? 0,
       nowMs,
     })
@@ -234,6 +235,7 @@ export class VolumeReview {
       stalls: volume.stalls,
       refusals: volume.refusals,
       copies: this.mayRepair() ? { lastCopy: volume.lastCopy(nowMs()), mayCopyInFull } : undefined,
+      dueBitmapUuid: () => takeTurnToReconnect(volume, volumes.up, nowMs()),
       acked: volumes.acked,
       reports: peers.all,
       learnedAtMs: this.learnedAtMs,

@@ -61,6 +61,8 @@ export function runMeshCommand(mesh: Mesh, side: MeshSide, command: DrbdCommand,
     case 'resume-resync':
       if (end) end.isPaused = command.kind === 'pause-resync'
       return end !== undefined
+    case 'get-gi':
+      return end !== undefined
     case 'reads-off':
     case 'reads-on':
       if (end) end.isUnread = command.kind === 'reads-off'

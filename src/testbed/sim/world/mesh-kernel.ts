@@ -256,6 +256,10 @@ function fits(mesh: Mesh, user: MeshSide, replica: MeshSide): boolean {
 function joinDisks(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): boolean {
   const target = targetOf(mesh, a, b, events)
   if (target === 'neither') return false
+  for (const end of [endTo(a, b.node), endTo(b, a.node)]) {
+    if (end?.hasStaleUuid === true && end.peer === target?.node) mesh.needlessCopies = (mesh.needlessCopies ?? 0) + 1
+    if (end) end.hasStaleUuid = false
+  }
   if (target === undefined) {
     for (const side of [a, b]) if (hasGap(side)) side.isGapHidden = true
     clearMarks(a, b)
@@ -363,6 +367,8 @@ function changeDisk(mesh: Mesh, side: MeshSide, events: MeshEvents): void {
     const hadNewest = contains(side.head, mesh.acknowledged)
     copyMarked(side, source)
     side.disk = 'UpToDate'
+    // LINSTOR gives a volume's first replica a bitmap UUID for itself, so DRBD takes that resync for unfinished.
+    if (back && mesh.hasReconnectRaces === true) back.hasStaleUuid = side === mesh.sides[0]
     // Its history now differs from that of its other peers, so they must reconnect.
     for (const peer of linkedPeers(mesh, side)) {
       const ends = [endTo(side, peer.node), endTo(peer, side.node)]

@@ -39,6 +39,8 @@ export interface MeshEnd {
   isStranded?: boolean
   /** Only the peer has completed the handshake. This end stays Connecting until one of them disconnects. */
   isHalfOpen?: boolean
+  /** After a resync to the peer, it has kept its bitmap UUID. Their next resync copies every block, unless they reconnect as equals first. */
+  hasStaleUuid?: boolean
   /** Since when a split brain keeps the two apart; otherwise Infinity. */
   splitAtMs: number
   /** Who ordered it to discard its data at the next connection. */
@@ -141,6 +143,8 @@ export interface Mesh extends WriteHistory {
   lastSignal: number
   /** The marked blocks that agents have had copied. */
   copiedBlocks: number
+  /** The resyncs that a stale bitmap UUID has turned into full copies. */
+  needlessCopies?: number
   /** DRBD let a writer continue alone or start from old data, so the replicas may have diverged. */
   hasWrittenAlone: boolean
   /** The next Outdated replica that meets a frozen Primary is skipped by it. */
