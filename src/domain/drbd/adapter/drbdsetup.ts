@@ -84,8 +84,9 @@ export const maxSingleReadings = (resources: number): number => Math.min(32, res
 /** The same for the options alone, after a complete reading of the state. */
 const maxSingleShows = (resources: number): number => Math.min(32, resources / 32)
 
-/** events2 does not announce what these commands change. */
-const CHANGES_OPTIONS: ReadonlySet<DrbdCommand['kind']> = new Set([
+/** events2 does not announce what these commands change. The reconnect after `get-gi` must not meet a migration that was just prepared. */
+const NEEDS_OPTIONS: ReadonlySet<DrbdCommand['kind']> = new Set([
+  'get-gi',
   'unlock',
   'relock',
   'quorum-off',
@@ -149,7 +150,7 @@ export class LocalDrbd implements Drbd {
     this.#commands.set(command.resource, command)
     const result = await this.#run(command).catch((error: unknown) => ({ exitCode: undefined, message: messageOf(error) }))
     if (result.exitCode !== undefined) onExit?.()
-    const snapshot = await this.#request([command.resource], CHANGES_OPTIONS.has(command.kind))
+    const snapshot = await this.#request([command.resource], NEEDS_OPTIONS.has(command.kind))
     this.#commands.delete(command.resource)
     return { ...result, snapshot }
   }

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { volumesOf } from '../../../../test/support/drbd-node.ts'
 import { volumeWith } from '../../../../test/support/repair-readings.ts'
 import { storageEntry } from '../../../../test/support/storage-entry.ts'
-import { takeTurnToCopy } from './copy-turns.ts'
+import { takeTurnToCopy, takeTurnToReconnect } from './copy-turns.ts'
 import type { UpVolume } from './volume.ts'
 
 /** The replica of each on b1 needs a full copy. */
@@ -37,4 +37,15 @@ test('a volume whose copy keeps failing holds up no other', () => {
   const all = suspected(100, 0)
   Object.assign(all[0] ?? {}, { failure: 'refused' })
   expect(turnsAt(0, all)[1]).toBe(true)
+})
+
+test('one volume is reconnected at a time, and the next one waits until that has ended', () => {
+  const turnsOf = (...kinds: readonly string[]): readonly boolean[] => {
+    const all = suspected(0, 0).map((volume, index) =>
+      Object.assign(volume, { bitmapUuids: new Map([['b1', { kind: kinds[index], sinceMs: 0 }]]) }),
+    )
+    return all.map((volume) => takeTurnToReconnect(volume, all, 10_000) !== undefined)
+  }
+  expect(turnsOf('unchecked', 'stale')).toEqual([true, false])
+  expect(turnsOf('stale', 'reconnecting')).toEqual([false, false])
 })

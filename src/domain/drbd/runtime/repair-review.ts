@@ -3,6 +3,7 @@ import { type Connection, isSameData, isDisklessPeer } from '../model.ts'
 import { isCurrentReplica } from '../../../consensus/wire/storage-report.ts'
 import { type AccusationReading, accusedInFull, nextAccusations, suspectPeers } from '../volume/accusations.ts'
 import { nextBitmapUuids } from '../volume/bitmap-uuids.ts'
+import { isConfirmed } from '../volume/memory.ts'
 import { isWriting, nextMirrors } from '../volume/old-generation.ts'
 import { nextProgress } from '../volume/resync-progress.ts'
 import type { SavedVolume } from '../volume/saved-volume.ts'
@@ -72,7 +73,11 @@ export function reviewRepair(volume: UpVolume, volumes: Volumes, facts: RepairFa
   } satisfies Partial<SavedVolume>
   volumes.change(volume, change, !isSameData(repairAsJson(saved), repairAsJson({ ...saved, ...change })))
   const isInDoubt = suspects.size > 0 || [suspicion, change.differing, change.awaitingResync].some((one) => one !== undefined)
-  volume.bitmapUuids = nextBitmapUuids(volume.bitmapUuids, reading, (peer) => !isInDoubt && facts.mayReconnect?.(peer) === true)
+  volume.bitmapUuids = nextBitmapUuids(volume.bitmapUuids, {
+    ...reading,
+    mayReconnect: (peer) => !isInDoubt && facts.mayReconnect?.(peer) === true,
+    isConfirmed: (peer) => isConfirmed(saved.memory?.get(peer)),
+  })
   Object.assign(volume, { suspects, overruled, stalls, previous: resource, resync: nextProgress(volume.resync, resource, nowMs) })
   const priority = suspects.size === 0 ? undefined : writerPriority(volume, facts)
   if (priority !== volume.priority) volumes.outdate(Object.assign(volume, { priority }))

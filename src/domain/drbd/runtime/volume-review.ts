@@ -112,6 +112,7 @@ export class VolumeReview {
     const isWanted = (one: Connection): boolean =>
       [this.#self, one.peer].every(isVoter) && isFreezing(shown, one) && !volume.keepsClosed(one.peer)
     volume.refusals = nextRefusals(volume.refusals, resource, isWanted, nowMs)
+    const mayMigrate = (): boolean => shown?.connections.some(({ allowTwoPrimaries }) => allowTwoPrimaries !== false) ?? true
     reviewRepair(volume, volumes, {
       self: this.#self,
       reportOf,
@@ -119,7 +120,7 @@ export class VolumeReview {
       isApprovedOver: (peer) =>
         now !== undefined && saved.approval?.fences.has(peer) === true && approvedBy(saved.approval, now) !== undefined,
       isTakenOver: (peer) => now !== undefined && isSettled(verdict, now, peer),
-      mayReconnect: (peer) => [this.#self, peer].every(isVoter) && this.mayRepair() && !state.brakes.isDryRun,
+      mayReconnect: (peer) => [this.#self, peer].every(isVoter) && this.mayRepair() && !state.brakes.isDryRun && !mayMigrate(),
       ownPriority: () => this.#options.priorities?.priorityOf(name) ?? 0,
       nowMs,
     })

@@ -2,15 +2,16 @@
 import { expect, test } from 'vitest'
 import { AWAY, type End, repairReading, type Said, volumeWith, WRITER } from '../../../../test/support/repair-readings.ts'
 import type { Resource } from '../model.ts'
-import { afterCheck, type BitmapUuids, isDue, nextBitmapUuids } from './bitmap-uuids.ts'
+import { afterCheck, type BitmapUuids, isDue, nextBitmapUuids, type UuidReading } from './bitmap-uuids.ts'
 
 const AGREED: Said = { a1: {}, a2: {} }
 const withA1 = (a1: End = {}, own: Partial<Resource> = {}, a2 = WRITER): Resource =>
   volumeWith({ a1: { signals: { resyncedTo: 1 }, ...a1 }, a2 }, { signals: { last: 1 }, ...own })
-const resynced = nextBitmapUuids(new Map(), repairReading('b1', withA1(), { previous: undefined, said: AGREED }), () => true)
+const allowed = { mayReconnect: () => true, isConfirmed: () => false }
+const resynced = nextBitmapUuids(new Map(), { ...repairReading('b1', withA1(), { previous: undefined, said: AGREED }), ...allowed })
 
-const next = (before: BitmapUuids, resource: Resource, said = AGREED, mayReconnect = true): BitmapUuids =>
-  nextBitmapUuids(before, repairReading('b1', resource, { previous: withA1(), said, nowMs: 9_000 }), () => mayReconnect)
+const next = (before: BitmapUuids, resource: Resource, said = AGREED, change: Partial<UuidReading> = {}): BitmapUuids =>
+  nextBitmapUuids(before, { ...repairReading('b1', resource, { previous: withA1(), said, nowMs: 9_000 }), ...allowed, ...change })
 const isDueAt = (nowMs: number, uuids: BitmapUuids): boolean => uuids.values().some((known) => isDue(known, nowMs))
 
 test('the check is due once the volume has been quiet for ten seconds after a resync', () => {
@@ -18,7 +19,7 @@ test('the check is due once the volume has been quiet for ten seconds after a re
   expect(next(new Map(), withA1()).size).toBe(0)
 })
 
-test.each<[string, Resource, Said?, boolean?]>([
+test.each<[string, Resource, Said?, Partial<UuidReading>?]>([
   ['this node is Primary', withA1({}, { role: 'Primary' })],
   ['the peer is Primary', withA1({ peerRole: 'Primary' })],
   ['a block is marked here', withA1({ outOfSyncKib: 4 })],
@@ -27,14 +28,23 @@ test.each<[string, Resource, Said?, boolean?]>([
   ['a write hangs', withA1(), { ...AGREED, a2: { repair: { hasMarks: true } } }],
   ['the writer is frozen', withA1(), { ...AGREED, a2: { isFrozen: true } }],
   ['an agent is silent', withA1(), { a2: {} }],
-  ['a replica is in doubt', withA1(), AGREED, false],
-])('the ten seconds begin again if %s', (_, resource, said, mayReconnect) => {
-  const later = next(next(resynced, resource, said, mayReconnect), withA1())
+  ['a report is four seconds old', withA1(), AGREED, { reportOf: repairReading('b1', withA1(), { said: AGREED, nowMs: 5_000 }).reportOf }],
+  ['no VM uses it', withA1({}, {}, { ...WRITER, peerRole: 'Secondary' })],
+  ['a replica is in doubt', withA1(), AGREED, { mayReconnect: () => false }],
+])('the ten seconds begin again if %s', (_, resource, said, change) => {
+  const later = next(next(resynced, resource, said, change), withA1())
   expect([18_999, 19_000].map((nowMs) => isDueAt(nowMs, later))).toEqual([false, true])
 })
 
 test('a lost connection ends it, because the next handshake clears the UUID or uses it', () => {
   expect([withA1(AWAY), withA1({ losses: 1 })].map((resource) => next(resynced, resource).size)).toEqual([0, 0])
+})
+
+test('a reconnect lasts until the peer has confirmed the new connection, or for four minutes', () => {
+  const apart = next(new Map([['a1', { kind: 'stale', sinceMs: 0 }]]), withA1(AWAY), AGREED, { isConfirmed: () => true })
+  const changes = [{}, { isConfirmed: () => true }, { nowMs: 249_000 }]
+  expect(changes.map((change) => next(apart, withA1(), AGREED, change).get('a1')?.kind)).toEqual(['reconnecting', undefined, undefined])
+  expect(isDueAt(60_000, apart)).toBe(false)
 })
 
 test('only a bitmap UUID other than zero needs a reconnect', () => {

@@ -1,60 +1,80 @@
 /**
  * Finds a bitmap UUID that the source of a resync has kept (docs/protocol/suspect-replicas.md, "Stale bitmap UUIDs"). Pure.
  *
- * With it, DRBD would copy the whole volume after the peer's next outage. A handshake between equal replicas clears it. That also erases
- * marks, and a Primary would freeze for it, so it waits until the volume is *quiet*.
+ * With it, DRBD would copy the whole volume after the peer's next outage. A handshake between equal replicas clears it. But a handshake
+ * also erases marks, and a Primary would freeze for it, so it waits until the volume is *quiet*.
  *
- *   state        event                                      next state
- *   any          a resync to the peer begins                unchecked
- *   any          the connection is lost                     none
- *   unchecked    `get-gi` shows a bitmap UUID               stale
- *   unchecked    it shows none, or fails                    none
+ *   state          event                                      next state
+ *   any            a resync to the peer begins                unchecked
+ *   unchecked      `get-gi` shows a bitmap UUID               stale
+ *   unchecked      it shows none, or the connection is lost   none
+ *   stale          the connection is lost                     reconnecting
+ *   reconnecting   the peer confirms the new connection       none
+ *
+ * A failover needs that confirmation, so no other volume is reconnected before it.
  */
 import { type Connection, connectionTo, hasDisk, isConnectedUpToDate, isDisklessPeer, markedKib } from '../model.ts'
-import { STALLED_AFTER_MS } from '../times.ts'
+import { MAX_HOLD_MS, REPORT_EVERY_MS, STALLED_AFTER_MS } from '../times.ts'
 import { isNew, type RepairReading } from './suspicion.ts'
 
 export interface BitmapUuid {
-  readonly kind: 'unchecked' | 'stale'
-  /** Infinity while the volume is not quiet. */
-  readonly quietSinceMs: number
+  readonly kind: 'unchecked' | 'stale' | 'reconnecting'
+  /** Since when the volume has been quiet, or reconnecting. Infinity while it is neither. */
+  readonly sinceMs: number
 }
 
 /** By peer. None of this is saved. */
 export type BitmapUuids = ReadonlyMap<string, BitmapUuid>
 
-/** Every node is connected, and none reports a mark, a hanging write, a suspicion or a freeze. */
-function isQuiet({ resource, reportOf }: RepairReading): boolean {
+export interface UuidReading extends RepairReading {
+  /** No replica is in doubt, no migration is prepared, both nodes vote, and this agent may repair. */
+  readonly mayReconnect: (peer: string) => boolean
+  readonly isConfirmed: (peer: string) => boolean
+}
+
+/** A diskless VM writes, every node is connected, and each has just reported no mark, no hanging write and no freeze. */
+function isQuiet({ resource, reportOf, nowMs }: RepairReading): boolean {
+  const { role, connections } = resource
   const isInSync = (one: Connection): boolean =>
     (isDisklessPeer(one) ? one.connectionState === 'Connected' : isConnectedUpToDate(one) && markedKib(one) === 0) &&
     one.volumes.every(({ replicationState }) => replicationState === 'Established')
-  const agrees = ({ peer }: Connection): boolean =>
-    reportOf(peer)?.ends.every(
-      ({ isConnected, isFrozen, repair }) => isConnected && !isFrozen && repair !== undefined && !repair.hasMarks,
-    ) === true
-  return resource.role === 'Secondary' && hasDisk(resource, 'UpToDate') && resource.connections.every((one) => isInSync(one) && agrees(one))
+  const agrees = ({ peer }: Connection): boolean => {
+    const { ends = [], receivedAtMs = -Infinity } = reportOf(peer) ?? {}
+    const isClean = ends.every(({ isConnected, isFrozen, repair }) => isConnected && !isFrozen && repair !== undefined && !repair.hasMarks)
+    return isClean && ends.length > 0 && nowMs - receivedAtMs < 2 * REPORT_EVERY_MS
+  }
+  // DRBD would refuse the start of a VM on either replica's node while they are apart.
+  const writers = connections.filter(({ peerRole }) => peerRole === 'Primary')
+  const isWritten = role === 'Secondary' && writers.length === 1 && writers.every(isDisklessPeer)
+  return isWritten && hasDisk(resource, 'UpToDate') && connections.every((one) => isInSync(one) && agrees(one))
 }
 
-/** @param mayReconnect no replica is in doubt, both nodes vote, and this agent may repair */
-export function nextBitmapUuids(before: BitmapUuids, reading: RepairReading, mayReconnect: (peer: string) => boolean): BitmapUuids {
-  const { resource, previous, nowMs } = reading
-  const next = resource.connections.flatMap((one) => {
-    const { peer, connectionState, peerRole, losses, signals } = one
-    const isKept = losses === (previous && connectionTo(previous, peer))?.losses
-    const known: BitmapUuid | undefined = isNew(signals?.resyncedTo, reading)
-      ? { kind: 'unchecked', quietSinceMs: Infinity }
-      : isKept
-        ? before.get(peer)
-        : undefined
-    if (known === undefined || connectionState !== 'Connected') return []
-    const isWaiting = peerRole === 'Secondary' && mayReconnect(peer) && isQuiet(reading)
-    return [[peer, { ...known, quietSinceMs: isWaiting ? Math.min(known.quietSinceMs, nowMs) : Infinity }] as const]
+function nextOf(
+  before: BitmapUuid | undefined,
+  { peer, connectionState, losses, signals }: Connection,
+  reading: UuidReading,
+): BitmapUuid | undefined {
+  const { previous, nowMs, mayReconnect, isConfirmed } = reading
+  const isNewResync = isNew(signals?.resyncedTo, reading)
+  const known = isNewResync ? ({ kind: 'unchecked', sinceMs: Infinity } as const) : before
+  if (known === undefined) return undefined
+  const isLost = connectionState !== 'Connected' || (!isNewResync && losses !== (previous && connectionTo(previous, peer))?.losses)
+  if (known.kind === 'reconnecting') return (isLost || !isConfirmed(peer)) && nowMs - known.sinceMs < MAX_HOLD_MS ? known : undefined
+  if (isLost) return known.kind === 'stale' ? { kind: 'reconnecting', sinceMs: nowMs } : undefined
+  return { ...known, sinceMs: mayReconnect(peer) && isQuiet(reading) ? Math.min(known.sinceMs, nowMs) : Infinity }
+}
+
+export function nextBitmapUuids(before: BitmapUuids, reading: UuidReading): BitmapUuids {
+  const next = reading.resource.connections.flatMap((one) => {
+    const known = nextOf(before.get(one.peer), one, reading)
+    return known ? [[one.peer, known] as const] : []
   })
   return next.length === 0 && before.size === 0 ? before : new Map(next)
 }
 
 /** DRBD marks a missed write late, so the volume must have been quiet for some time. */
-export const isDue = ({ quietSinceMs }: BitmapUuid, nowMs: number): boolean => nowMs - quietSinceMs >= STALLED_AFTER_MS
+export const isDue = ({ kind, sinceMs }: BitmapUuid, nowMs: number): boolean =>
+  kind !== 'reconnecting' && nowMs - sinceMs >= STALLED_AFTER_MS
 
 /** @param output of `drbdsetup get-gi`, which begins with the current UUID and the bitmap UUID */
 export function afterCheck(before: BitmapUuids, peer: string, output: string): BitmapUuids {
