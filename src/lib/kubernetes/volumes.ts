@@ -78,7 +78,12 @@ export const volumeAttachmentView = (object: unknown) => ({
   persistentVolume: textAt(object, 'spec', 'source', 'persistentVolumeName'),
   isTerminating: isTerminating(object),
   finalizers: texts(listAt(object, 'metadata', 'finalizers')),
+  createdAt: textAt(object, 'metadata', 'creationTimestamp'),
+  state: attachStateOf(at(object, 'status')),
 })
+
+const attachStateOf = (status: unknown): 'attached' | 'failed' | 'requested' =>
+  at(status, 'attached') === true ? 'attached' : at(status, 'attachError') === undefined ? 'requested' : 'failed'
 
 // What a PersistentVolume of linstor-csi says about its DRBD resource, and about the way its pods write to it. Pure.
 

@@ -6,7 +6,7 @@ import type { NodeView } from '../../../lib/kubernetes/node.ts'
 import { podView, unboundPodView } from '../../../lib/kubernetes/pod.ts'
 import { SharedParts } from '../../../lib/kubernetes/sharing.ts'
 import { type LeaseView, leaseView, paths } from '../../../lib/kubernetes/resources.ts'
-import { volumeAttachmentView } from '../../../lib/kubernetes/volumes.ts'
+import { type VolumeAttachmentView, volumeAttachmentView } from '../../../lib/kubernetes/volumes.ts'
 import { startCollection, type WatchEnding } from '../../../lib/kubernetes/watch.ts'
 import { readWebhooks } from '../../../lib/kubernetes/webhooks.ts'
 import { sleep } from '../../../lib/time/clock.ts'
@@ -55,10 +55,7 @@ export class Observation {
       pods: nodes.map((node) => watch(paths.pods, (pod) => podView(pod, share), { fieldSelector: `spec.nodeName=${node}` })),
       unbound: watch(paths.pods, unboundPodView, { fieldSelector: 'spec.nodeName=' }),
       volumes: cluster.volumes.subscribe(this.#listener(paths.persistentVolumes)),
-      attachments: watch(
-        paths.volumeAttachments,
-        only(volumeAttachmentView, ({ nodeName }) => nodes.includes(nodeName)),
-      ),
+      attachments: watch(paths.volumeAttachments, volumeAttachmentView),
       vms: cluster.vms.subscribe(this.#listener(paths.virtualMachines)),
       vmis: cluster.vmis.subscribe(this.#listener(paths.virtualMachineInstances)),
     }
@@ -72,6 +69,7 @@ export class Observation {
   /** @param since the creation time of the Fence. Older pods without a node are left out. */
   snapshot(recorded: FenceStatus, since: string): Snapshot {
     const { nodes, pods, unbound, volumes, attachments, vms, vmis } = this.#watches
+    const isOfFence = ({ nodeName }: VolumeAttachmentView): boolean => this.#options.nodes.includes(nodeName)
     return {
       nodes: new Map([...nodes.items()].filter(([, node]) => this.#isFenced(node))),
       pods: pods.flatMap((watch) => [...watch.items().values()]),
@@ -79,7 +77,8 @@ export class Observation {
       volumes: volumes.items(),
       vms: vms.items(),
       vmis: vmis.items(),
-      volumeAttachments: [...attachments.items().values()],
+      volumeAttachments: [...attachments.items().values()].filter(isOfFence),
+      newAttachments: [...attachments.items().values()].filter((one) => !isOfFence(one) && one.createdAt >= since),
       since,
       leases: this.#leases ?? [],
       medik8s: this.#medik8s?.found,

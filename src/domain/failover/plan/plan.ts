@@ -9,6 +9,7 @@ import { isUnfencedSince, unfencedSinceReason } from '../fence/taints.ts'
 import { deferUntilAttachable, followAttachments, unreleasedNodes } from './attachments.ts'
 import { type ClassifiedPod, classifyPods } from './classify.ts'
 import type { FailoverConfig } from './config.ts'
+import { deferForHeadStart } from './head-start.ts'
 import { leftToKubelet } from './held-mounts.ts'
 import { leaseReleases, mergeLeases } from './leases.ts'
 import { withLocalVolumes } from './local-volumes.ts'
@@ -47,7 +48,7 @@ export function planFailover(given: PlanInput): Plan {
   const overtaken = overtakenNodes(input)
   const pods = classifyPods(snapshot, config)
   const { subjects, ageMs } = new Ages(input)
-  const verdicts = deferUntilAttachable(input, judgePods(pods, input, overtaken), ageMs)
+  const verdicts = deferForHeadStart(input, deferUntilAttachable(input, judgePods(pods, input, overtaken), ageMs), ageMs)
   const isDeferring = verdicts.some(({ isDeferred }) => isDeferred)
   const outOfService = outOfServiceNodes(input, verdicts, overtaken, ageMs)
   // Both taints precede every delete, and deletes have one order across all nodes, so all of them wait.

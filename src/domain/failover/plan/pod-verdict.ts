@@ -16,7 +16,7 @@ export interface PodVerdict {
   readonly readyInMs?: number
   /** It is blocked by a data gate that usually opens in a moment. */
   readonly isPending?: true
-  /** It is ready, but its replacement could not attach its volumes yet. */
+  /** It is ready, but its replacement could not attach its volumes yet, or must not do so before others. */
   readonly isDeferred?: true
   /** See held-mounts.ts. */
   readonly isLeftToKubelet?: true

@@ -22,6 +22,8 @@ export interface Snapshot {
   readonly vmis: ReadonlyMap<string, VirtualMachineInstanceView>
   /** Those of the fence's nodes. */
   readonly volumeAttachments: readonly VolumeAttachmentView[]
+  /** Those of other nodes that were made since the fence. */
+  readonly newAttachments?: readonly Pick<VolumeAttachmentView, 'state'>[]
   /** The creation time of the Fence, by the API server's clock, in whole seconds. */
   readonly since: string
   /** Leader-election Leases: all but the kubelets' own. */
