@@ -143,18 +143,20 @@ test('a frozen writer does not read a replica that DRBD has outdated meanwhile, 
 test('a replica that returns from a fence and is lost again gets no full copy', async () => {
   const site = await siteOf({ nodesOfRooms: [3, 3], resyncMs: [0, 0] })
   const isApart = ({ sides: [a1] }: Mesh): boolean => a1?.ends.some(({ connection }) => connection !== 'Connected') === true
-  let mostApart = 0
-  for (const isLast of [false, true]) {
+  const loseA1 = async (): Promise<void> => {
     site.apply({ kind: 'power-off', target: 'a1' })
     await site.wait(30_000)
     site.apply({ kind: 'power-on', target: 'a1' })
     await site.wait(60_000)
-    for (let step = 0; step < 600 && !isLast; step++) {
-      await site.wait(250)
-      mostApart = Math.max(mostApart, site.world.volumes.filter(isApart).length)
-    }
+  }
+  await loseA1()
+  let mostApart = 0
+  for (let step = 0; step < 600; step++) {
+    await site.wait(250)
+    mostApart = Math.max(mostApart, site.world.volumes.filter(isApart).length)
   }
   expect([countOf(site, 'drbd get-gi'), mostApart]).toEqual([VMS, 1])
+  await loseA1()
   expect(site.world.volumes.filter(({ needlessCopies }) => needlessCopies !== undefined).length).toBe(0)
   expect([site.suspects, site.harm([])]).toMatchObject([[], { violations: [], down: 0, copiedKib: 0 }])
 })

@@ -27,6 +27,6 @@ export function takeTurnToCopy(volume: UpVolume, all: readonly UpVolume[], ofTar
 export function takeTurnToReconnect(volume: UpVolume, all: readonly UpVolume[], nowMs: number): readonly [string, BitmapUuid] | undefined {
   const dueOf = ({ bitmapUuids }: UpVolume) => [...bitmapUuids].find(([, known]) => isDue(known, nowMs))
   const due = dueOf(volume)
-  const isReconnecting = ({ bitmapUuids }: UpVolume): boolean => bitmapUuids.values().some(({ kind }) => kind === 'reconnecting')
+  const isReconnecting = ({ bitmapUuids }: UpVolume): boolean => [...bitmapUuids.values()].some(({ kind }) => kind === 'reconnecting')
   return due && all.find(dueOf) === volume && !all.some(isReconnecting) ? due : undefined
 }

@@ -12,7 +12,7 @@ const resynced = nextBitmapUuids(new Map(), { ...repairReading('b1', withA1(), {
 
 const next = (before: BitmapUuids, resource: Resource, said = AGREED, change: Partial<UuidReading> = {}): BitmapUuids =>
   nextBitmapUuids(before, { ...repairReading('b1', resource, { previous: withA1(), said, nowMs: 9_000 }), ...allowed, ...change })
-const isDueAt = (nowMs: number, uuids: BitmapUuids): boolean => uuids.values().some((known) => isDue(known, nowMs))
+const isDueAt = (nowMs: number, uuids: BitmapUuids): boolean => [...uuids.values()].some((known) => isDue(known, nowMs))
 
 test('the check is due once the volume has been quiet for ten seconds after a resync', () => {
   expect([9_999, 10_000].map((nowMs) => isDueAt(nowMs, next(resynced, withA1())))).toEqual([false, true])
