@@ -22,7 +22,7 @@ const untilRunningOn = ({ cluster, until }: Lab, node: string): Promise<number> 
 async function createGroup({ cluster }: Lab): Promise<void> {
   if ((await cluster.kubectl('get', 'statefulset', HOLDER, '--ignore-not-found')) !== '') return
   await linstor('resource-groups/group-block/spawn', { resource_definition_name: RESOURCE, volume_sizes: [4_096, 4_096] })
-  for (const [name, handle] of Object.entries(HANDLES)) await createClaim(cluster.client, name, 'Block', handle)
+  for (const [name, volumeHandle] of Object.entries(HANDLES)) await createClaim(cluster.client, name, 'Block', { volumeHandle })
   await createHolderSet(cluster.client, HOLDER, Object.keys(HANDLES))
 }
 

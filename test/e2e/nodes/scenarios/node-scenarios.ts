@@ -4,8 +4,8 @@ import { PREVIOUS_CHECKOUT } from '../build/previous-release.ts'
 import { HAS_FREEZE_MODE, HAS_TIE_BREAKER, PIRAEUS } from '../piraeus/piraeus-folder.ts'
 import { consistencyGroup } from './consistency-group.ts'
 import { DISKLESS_SCENARIOS } from './diskless.ts'
-import { disklessAttach } from './diskless-attach.ts'
 import { DRBD_SCENARIOS } from './drbd.ts'
+import { FULL_ROOM_SCENARIOS } from './full-room.ts'
 import { agentRestart, kubeletStop, noMajority, otherKubeletRoot } from './harmless.ts'
 import { kubeVirtPowerLoss } from './kubevirt-vm.ts'
 import { manyVolumes } from './many-volumes.ts'
@@ -39,7 +39,7 @@ export const ALL_SCENARIOS = [
   switchRestart,
   restartInMaintenance,
   ...MAIN_SCENARIOS,
-  ...(HAS_TIE_BREAKER ? [lossesDuringResync, disklessAttach, consistencyGroup, ...SITE_SCENARIOS] : []),
+  ...(HAS_TIE_BREAKER ? [lossesDuringResync, ...FULL_ROOM_SCENARIOS, consistencyGroup, ...SITE_SCENARIOS] : []),
   powerLoss(true),
   earlyReturn,
   agentHung,

@@ -101,6 +101,42 @@ const shortCuts: NodeScenario = {
   },
 }
 
+const FLAPS = 3
+const FLAP_MS = 8_000
+/** The guests write far less than this during a flap, and their volumes are far larger. */
+const MAX_RESYNC_KIB = 8_192
+
+const resyncsInKib = async ({ shell }: Machine): Promise<readonly number[]> =>
+  [...(await shell('journalctl -k --no-pager')).matchAll(/will sync (\d+) KB/g)].map(([, kib]) => Number(kib))
+
+async function hasNoBitmapUuid(source: Machine): Promise<boolean> {
+  const uuids = await Promise.all(VMS.map((vm) => inSatellite(source, `drbdsetup get-gi pvc-${vm} 0 0`)))
+  return uuids.every((line) => /^\w{16}:0{16}:/.test(line))
+}
+
+/** a1 is fenced and returns several times. Each return must copy only what changed. */
+const linkFlaps: NodeScenario = {
+  name: 'site-link-flaps',
+  run: async (lab) => {
+    const a1 = lab.machine('a1')
+    const links = [roomToWitness(a1.room), betweenRooms]
+    await prepareDiskless(lab)
+    const earlier = (await resyncsInKib(a1)).length
+    for (let flap = 0; flap < FLAPS; flap++) {
+      await Promise.all(links.map((link) => link.cut()))
+      await sleep(stretched(FLAP_MS))
+      await Promise.all(links.map((link) => link.heal()))
+      await unfenceAll(lab, [a1])
+      await lab.until('the agent of b1 has cleared its bitmap UUIDs', () => hasNoBitmapUuid(lab.machine('b1')))
+      await prepareDiskless(lab)
+    }
+    const sizes = (await resyncsInKib(a1)).slice(earlier)
+    const result = `the resyncs copy ${sizes.join(', ')} KiB`
+    assert.ok(sizes.length >= FLAPS * VMS.length && Math.max(...sizes) < MAX_RESYNC_KIB, result)
+    return result
+  },
+}
+
 /** Only DRBD is cut. The test types the commands that `status` and the runbook give. */
 const storageCut: NodeScenario = {
   name: 'site-storage-cut',
@@ -251,6 +287,7 @@ export const SITE_SCENARIOS = [
   sameGeneration('site-same-generation-after-a-cut', false),
   sourceReboots,
   shortCuts,
+  linkFlaps,
   storageCut,
   snapshotAtCut,
   hostDies,

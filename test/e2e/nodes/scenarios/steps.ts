@@ -90,12 +90,9 @@ export async function unfenceAll(lab: Lab, machines: readonly Machine[], knownWa
   const names = machines.map(({ name }) => name)
   const startedMs = performance.now()
   for (const machine of machines) machine.powerOn()
-  await lab.until(`${names.join(', ')}: Ready, fenced, and workloads killed`, () =>
-    holdsForAll(
-      machines,
-      async (one) => (await hasKilled(one)) && (await isReady(lab, one)) && (await taintKeysOf(lab, one)).includes(FENCED_TAINT_KEY),
-    ),
-  )
+  const isBack = async (one: Machine): Promise<boolean> =>
+    (await hasKilled(one)) && (await isReady(lab, one)) && (await taintKeysOf(lab, one)).includes(FENCED_TAINT_KEY)
+  await lab.until(`${names.join(', ')}: Ready, fenced, and workloads killed`, () => holdsForAll(machines, isBack), knownWaitMs)
   await lab.cluster.kubectl('annotate', 'node', ...names, 'roomfence.io/unfence=true,test-admin')
   const tookMs = await lab.until(`${names.join(', ')}: permit`, () => holdsForAll(machines, mayRun), knownWaitMs)
   assert.ok(!lab.runs().some(({ node, lastMs }) => names.includes(node) && lastMs > startedMs), 'a guest wrote on a fenced node')

@@ -96,18 +96,12 @@ async function untilOneLauncher({ cluster, until: wait }: Lab): Promise<void> {
   await wait('only one launcher runs', async () => /^\S+$/.test((await cluster.kubectl('get', 'pods', '-o=name', ...filter)).trim()))
 }
 
-async function preferredRoom({ cluster }: Lab): Promise<string> {
-  const genesis = await cluster.kubectl('get', '-n', 'roomfence', 'configmap/roomfence-genesis', '-o=jsonpath={.data.membership}')
-  return (JSON.parse(genesis) as { readonly preferredRoom: string }).preferredRoom
-}
-
-/** A source in the preferred room keeps running, and one in the other room is restarted. */
+/** Room A is preferred, so a source on a1 keeps running, and one on b2 is restarted. */
 const migrationCut = (source: string): NodeScenario => ({
   name: `vm-migration-cut-from-${source}`,
   run: async (lab) => {
     await prepareOn(lab, source)
-    const [winner, loser] =
-      (await preferredRoom(lab)) === 'room-a' ? (['a1', lab.machine('b2')] as const) : (['b2', lab.machine('a1')] as const)
+    const [winner, loser] = ['a1', lab.machine('b2')] as const
     const result = await whileCordoned(lab, ['b1'], () =>
       withTimeline(lab, (start) => {
         const cut = () => cutDuringMigration(lab, start)

@@ -1,4 +1,5 @@
 /** Each VM is a StatefulSet with a Fibre Channel volume, so the real attach/detach controller and the kubelet handle its disk. */
+import { PRIORITY_ANNOTATION } from '../../../../src/domain/failover/fence/names.ts'
 import type { ApiClient } from '../../../support/api-client.ts'
 import { VM_IMAGE } from '../build/images.ts'
 import { DRIVER, PIRAEUS } from '../piraeus/piraeus-folder.ts'
@@ -11,21 +12,33 @@ const DISK_ACCESS = {
   file: { command: ['/run-vm', '/disk/disk.img'], volumeMounts: [RUNTIME, { name: 'disk', mountPath: '/disk' }] },
 }
 
-/** A claim with its PersistentVolume. @param volumeHandle the volume's name in linstor-csi */
+interface ClaimOptions {
+  /** The volume's name in linstor-csi. */
+  readonly volumeHandle?: string
+  /** The only nodes that can use it. */
+  readonly nodes?: readonly string[]
+}
+
+/** A claim with its PersistentVolume. */
 export async function createClaim(
   client: ApiClient,
   name: string,
   volumeMode: 'Block' | 'Filesystem',
-  volumeHandle = `pvc-${name}`,
+  { volumeHandle = `pvc-${name}`, nodes }: ClaimOptions = {},
 ): Promise<void> {
   const size = { storage: '32Mi' }
   // KubeVirt needs ReadWriteMany for a live migration, and Piraeus offers that for block volumes.
   const accessModes = [PIRAEUS && volumeMode === 'Block' ? 'ReadWriteMany' : 'ReadWriteOnce']
   const volume = { accessModes, storageClassName: '', volumeMode }
   const volumeName = PIRAEUS ? `pvc-${name}` : name
-  const volumeAttributes = { [`${DRIVER}/uses-volume-context`]: 'true', [`${DRIVER}/remote-access-policy`]: 'true' }
+  const volumeAttributes = { [`${DRIVER}/uses-volume-context`]: 'true', [`${DRIVER}/remote-access-policy`]: String(nodes === undefined) }
   const source = PIRAEUS ? { csi: { driver: DRIVER, volumeHandle, volumeAttributes } } : { fc: { wwids: [name] } }
-  await client.create('/api/v1/persistentvolumes', { metadata: { name: volumeName }, spec: { ...volume, capacity: size, ...source } })
+  const matchExpressions = [{ key: 'kubernetes.io/hostname', operator: 'In', values: nodes }]
+  const nodeAffinity = nodes && { required: { nodeSelectorTerms: [{ matchExpressions }] } }
+  await client.create('/api/v1/persistentvolumes', {
+    metadata: { name: volumeName },
+    spec: { ...volume, capacity: size, ...source, nodeAffinity },
+  })
   await client.create('/api/v1/namespaces/default/persistentvolumeclaims', {
     metadata: { name },
     spec: { ...volume, volumeName, resources: { requests: size } },
@@ -55,34 +68,30 @@ export async function createVmWorkload(client: ApiClient, name: VmName): Promise
   })
 }
 
-/** A pod that only keeps a block volume open for writing. */
-export async function createHolder(client: ApiClient, name: string, claimName: string, node: string): Promise<void> {
-  const command = ['/bin/sh', '-c', 'exec sleep infinity 3<>/dev/vm']
-  const spec = {
-    nodeName: node,
-    terminationGracePeriodSeconds: 1,
-    dnsPolicy: 'Default',
-    automountServiceAccountToken: false,
-    containers: [{ name: 'holder', image: VM_IMAGE, command, volumeDevices: [{ name: 'disk', devicePath: '/dev/vm' }] }],
-    volumes: [{ name: 'disk', persistentVolumeClaim: { claimName } }],
-  }
-  await client.create('/api/v1/namespaces/default/pods', { metadata: { name, labels: { holder: 'true' } }, spec })
-}
-
-/** A StatefulSet whose pod only keeps block volumes open for writing. It starts without a pod. */
-export async function createHolderSet(client: ApiClient, name: string, claims: readonly string[]): Promise<void> {
+/** The spec of a pod that only keeps block volumes open for writing. */
+function holderOf(claims: readonly string[]): object {
   const command = ['/bin/sh', '-c', `exec sleep infinity ${claims.map((claim, index) => `${index + 3}<>/dev/${claim}`).join(' ')}`]
   const volumeDevices = claims.map((claim) => ({ name: claim, devicePath: `/dev/${claim}` }))
-  const spec = {
+  return {
     terminationGracePeriodSeconds: 1,
     dnsPolicy: 'Default',
     automountServiceAccountToken: false,
     containers: [{ name: 'holder', image: VM_IMAGE, command, volumeDevices }],
     volumes: claims.map((claimName) => ({ name: claimName, persistentVolumeClaim: { claimName } })),
   }
+}
+
+export async function createHolder(client: ApiClient, name: string, claim: string, nodeName: string): Promise<void> {
+  const metadata = { name, labels: { holder: 'true' } }
+  await client.create('/api/v1/namespaces/default/pods', { metadata, spec: { ...holderOf([claim]), nodeName } })
+}
+
+/** A StatefulSet of one holder. It starts without a pod. */
+export async function createHolderSet(client: ApiClient, name: string, claims: readonly string[], priority = 0): Promise<void> {
   const labels = { holder: name }
+  const template = { metadata: { labels, annotations: { [PRIORITY_ANNOTATION]: String(priority) } }, spec: holderOf(claims) }
   await client.create('/apis/apps/v1/namespaces/default/statefulsets', {
     metadata: { name },
-    spec: { replicas: 0, serviceName: name, selector: { matchLabels: labels }, template: { metadata: { labels }, spec } },
+    spec: { replicas: 0, serviceName: name, selector: { matchLabels: labels }, template },
   })
 }
