@@ -31,16 +31,17 @@ test('a replica that was Consistent just before its loss is left out too', () =>
   expect(leftOut(both, { a1: {}, b1: { peerDiskState: 'Consistent' } }, none, onlyA1)).toEqual(['b1'])
 })
 
-test('a lost replica is late if it is Outdated, and the frozen writer reads another one', () => {
-  const isLate = (ends: Readonly<Record<string, End>>, b1: Said[string], isFrozen = true, unread = new Set<string>()) => {
+test('a lost replica is late if it is Outdated, and the frozen writer reads another one that is not suspect', () => {
+  const isLate = (ends: Readonly<Record<string, End>>, b1: Said[string], isFrozen = true, unread = new Set<string>(), a1 = {}) => {
     const writer = volumeWith(ends, { role: 'Primary', disk: 'Diskless', isFrozen })
     return lateReplicas(
       { mirrors: { peers: ['a1', 'b1'], hasLostAll: false }, unread },
       writer,
-      repairReading('a2', writer, { said: { b1 } }).reportOf,
+      repairReading('a2', writer, { said: { a1, b1 } }).reportOf,
     ).has('b1')
   }
   const outdated = { isOwnUpToDate: false }
+  expect(isLate(onlyA1, outdated, true, new Set(), { isOwnUpToDate: false })).toBe(false)
   expect([isLate(onlyA1, outdated), isLate(onlyA1, outdated, true, new Set(['a1']))]).toEqual([true, false])
   expect([isLate(onlyA1, {}), isLate(onlyA1, { ...outdated, repair: { isUnready: true } })]).toEqual([false, false])
   expect([isLate(onlyA1, outdated, false), isLate(none, outdated), isLate(both, outdated)]).toEqual([false, false, false])

@@ -75,8 +75,9 @@ export function lateReplicas(
     const unsettled = [...unread].filter((peer) => mirrors.peers.some((other) => other !== peer && mayHaveMarks(reportOf(other), peer)))
     const mayRise = ({ peer, connectionState }: Connection): boolean =>
       connectionState !== 'Connected' && mirrors.peers.includes(peer) && isOutdated(reportOf(peer)?.ends[0])
-    const isRead = (one: Connection): boolean => isConnectedUpToDate(one) && !unread.has(one.peer)
-    const rising = suspended.fencing && connections.some(isRead) ? connections.filter(mayRise) : []
+    const isGood = (one: Connection): boolean =>
+      isConnectedUpToDate(one) && !unread.has(one.peer) && reportOf(one.peer)?.ends[0]?.isOwnUpToDate === true
+    const rising = suspended.fencing && connections.some(isGood) ? connections.filter(mayRise) : []
     return new Set([...unsettled, ...rising.map(({ peer }) => peer)])
   }
   const isDetached = (peer: string): boolean => reportOf(peer)?.ends[0]?.isDetached === true

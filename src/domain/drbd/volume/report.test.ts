@@ -145,6 +145,7 @@ describe('the next step', () => {
       firstReadAtMs: -60_000,
       staleReads: 'allow',
       stalls: new Map(),
+      dueBitmapUuid: () => undefined,
       nowMs: 0,
     }
     return nextStep(facts as PlanFacts, { ...known(resource), shown: [shownOf(resource)] }, resource)
