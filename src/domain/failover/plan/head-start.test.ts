@@ -16,13 +16,14 @@ function deletedAfter(nowMs: number, input: ReturnType<typeof inputOf>): number 
   return planFailover({ ...input, sinceMs, nowMs }).stages.flatMap(({ steps }) => steps.filter(({ kind }) => kind === 'delete-pod')).length
 }
 
-test('the five VMs of highest priority go first, and so do those with the same priority', () => {
-  const cases = [
-    [9, 8, 7, 6, 5, 4, 3],
-    [9, 9],
-    [9, 9, 9, 9, 9, 9, 9, 1],
-  ]
-  expect(cases.map((priorities) => deletedAfter(0, inputOf(priorities)))).toEqual([5, 2, 7])
+test.each([
+  [[9, 8, 7, 6, 5, 4, 3], 5],
+  [[9, 9], 2],
+  [[9, 9, -5], 2],
+  [[9, 9, 9, 9, 9, 9, 9], 7],
+  [[-5], 20],
+])('among 20 VMs with the priorities %j and otherwise 0, %i go first', (priorities, count) => {
+  expect(deletedAfter(0, inputOf(priorities))).toBe(count)
 })
 
 test('no VM waits if all have one priority, or if there are at most ten', () => {

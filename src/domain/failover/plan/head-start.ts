@@ -14,6 +14,14 @@ const MAX_LEADERS = 5
 const REQUEST_MS = 5_000
 const MAX_HEAD_START_MS = 30_000
 
+/** Equal priorities stay together. If more than five share the highest one, up to ten lead. @param priorities in descending order */
+function leadersOf(priorities: readonly number[]): readonly number[] {
+  const within = (count: number): readonly number[] => priorities.filter((priority) => priority > (priorities[count] ?? Infinity))
+  return within(MAX_LEADERS).length > 0 ? within(MAX_LEADERS) : within(ATTACHER_WORKERS)
+}
+
+const isDue = ({ kind, isDeferred, isLeftToKubelet }: PodVerdict): boolean => kind === 'ready' && !isDeferred && !isLeftToKubelet
+
 export function deferForHeadStart(
   { snapshot, committed }: PlanInput,
   verdicts: readonly PodVerdict[],
@@ -27,14 +35,14 @@ export function deferForHeadStart(
     ...attaching.map(({ pod, classified: { vmi, priority } }) => [vmi?.uid ?? pod.uid, priority] as const),
   ])
   if (committed.isDryRun || byWorkload.size <= ATTACHER_WORKERS) return verdicts
-  const priorities = [...byWorkload.values()].sort((a, b) => b - a)
-  const leaders = priorities.slice(0, MAX_LEADERS).filter((priority) => priority !== priorities.at(-1))
+  const leaders = leadersOf([...byWorkload.values()].sort((a, b) => b - a))
   const { newAttachments = [] } = snapshot
   if (newAttachments.filter(({ state }) => state === 'attached').length >= leaders.length) return verdicts
-  const ready = attaching.filter(({ kind, isDeferred, isLeftToKubelet }) => kind === 'ready' && !isDeferred && !isLeftToKubelet)
   const limitMs = newAttachments.some(({ state }) => state === 'requested') ? MAX_HEAD_START_MS : REQUEST_MS
-  if (ready.length === 0 || ageMs('head start') >= limitMs) return verdicts
-  const followers = new Set(ready.filter(({ classified }) => classified.priority < Math.min(...leaders)))
+  if (!attaching.some(isDue) || ageMs('head start') >= limitMs) return verdicts
+  // Pods without a volume wait too, because they must not take the places of the VMs.
+  const mustWait = (verdict: PodVerdict): boolean =>
+    isDue(verdict) && verdict.classified.podClass !== 'control' && verdict.classified.priority < Math.min(...leaders)
   const reason = 'the volumes of workloads with a higher priority are attached first'
-  return verdicts.map((verdict) => (followers.has(verdict) ? { ...verdict, isDeferred: true, reason } : verdict))
+  return verdicts.map((verdict) => (mustWait(verdict) ? { ...verdict, isDeferred: true, reason } : verdict))
 }
