@@ -61,8 +61,6 @@ export interface GuestImage {
   readonly blankDisk: Buffer
   /** A backing disk of a new volume. All have the same data generation, so there is no initial sync. */
   readonly firstDisk: Buffer
-  /** The same for a volume's first replica, by its node. As with LINSTOR, it has a bitmap UUID for that node itself. */
-  readonly markedDisks: ReadonlyMap<NodeName, Buffer>
 }
 
 /** @param drbd the folder with DRBD's modules and programs */
@@ -87,13 +85,7 @@ export async function buildGuestImage(drbd: string, directory: string): Promise<
     run(join(drbd, 'drbdmeta'), ['--force', '-', 'v09', disk, 'internal', ...words]).then(() => readFileSync(disk))
   writeFileSync(disk, Buffer.alloc(DATA_BYTES + METADATA_BYTES))
   const blankDisk = await drbdmeta('create-md', '7')
-  const firstDisk = await drbdmeta('set-gi', '1111111111111110:0:0:0:1:1', '--node-id=0')
-  const markedDisks = new Map<NodeName, Buffer>()
-  for (const node of NODES) {
-    writeFileSync(disk, firstDisk)
-    markedDisks.set(node, await drbdmeta('set-gi', '1111111111111110:2222222222222220:0:0:1:1', `--node-id=${indexOf(node)}`))
-  }
-  return { initrd, remote, blankDisk, firstDisk, markedDisks }
+  return { initrd, remote, blankDisk, firstDisk: await drbdmeta('set-gi', '1111111111111110:0:0:0:1:1', '--node-id=0') }
 }
 
 const volumesOn = (node: NodeName): readonly Volume[] => VOLUMES.filter(({ replicas }) => replicas.includes(node))
@@ -113,8 +105,7 @@ export class Guests {
     for (const node of NODES) {
       const folder = join(directory, node)
       mkdirSync(folder, { recursive: true })
-      for (const volume of volumesOn(node))
-        writeFileSync(this.#fileOf(node, volume), (volume.replicas[0] === node && image.markedDisks.get(node)) || image.firstDisk)
+      for (const volume of volumesOn(node)) writeFileSync(this.#fileOf(node, volume), image.firstDisk)
       const kernelArguments = [
         `mem=256M initrd=${image.initrd} uml_dir=${folder} con=null con0=null,fd:1 loglevel=7 printk.time=1 noreboot`,
         `vec0:transport=tap,ifname=${node},gro=0,mtu=${MTU},mac=${macOf(node)} node=${node} address=${addressOf(node)} gateway=${gatewayOf(node)}`,
