@@ -140,6 +140,22 @@ test('a frozen writer does not read a replica that DRBD has outdated meanwhile, 
   expect([...site.world.counts.keys()].filter((name) => name.startsWith('exception'))).toEqual([])
 })
 
+test('two replicas that outdate each other after a short cut are repaired from the one on which the writer resumes', async () => {
+  const site = await siteOf()
+  cutStorage(site, 'b1', ['a1', 'b2'])
+  // The hold comes too late.
+  site.apply({ kind: 'install', target: 'b1', backMs: 2_500 })
+  await site.wait(2_000)
+  site.apply({ kind: 'heal' })
+  cutStorage(site, 'b1', ['b2'])
+  await site.wait(4_000)
+  const isStuck = ({ sides }: Mesh): boolean => sides.every(({ part, disk }) => part !== 'replica' || disk === 'Outdated')
+  expect(site.world.volumes.some(isStuck)).toBe(true)
+  site.apply({ kind: 'heal' })
+  await site.wait(120_000)
+  expect([site.suspects, site.harm([])]).toMatchObject([[], { violations: [], down: 0, killed: 0 }])
+})
+
 test('a replica that returns from a fence and is lost again gets no full copy', async () => {
   const site = await siteOf({ nodesOfRooms: [3, 3], resyncMs: [0, 0] })
   const isApart = ({ sides: [a1] }: Mesh): boolean => a1?.ends.some(({ connection }) => connection !== 'Connected') === true

@@ -46,6 +46,10 @@ test('a writer that stayed frozen clears the replica that rose', () => {
   })
 })
 
+test('a writer that resumes on the rise of one of two Outdated replicas clears only that one', () => {
+  expect(signalsIn('both-outdated')['a2']?.filter((kind) => kind.startsWith('returnedInTime'))).toEqual(['returnedInTime b1'])
+})
+
 test.each([
   ['DRBD sends it no more writes', 'change peer-device name:v0a2 peer-node-id:1 conn-name:b1 volume:0 peer-disk:Outdated'],
   ['events may be missing', 'exists resource name:v0a2 role:Primary suspended:no'],

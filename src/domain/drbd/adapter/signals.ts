@@ -21,7 +21,8 @@ interface Followed {
   signals: Signals
   /** The Primary whose connection the previous event announced. DRBD prints one change of state as several events in a row. */
   newPrimary: Peer | undefined
-  isSuspended?: boolean
+  /** Why I/O is suspended, or `no`. */
+  suspended?: string | undefined
   /** A resync has run to its end since a replica last connected. Its target stays Inconsistent until it reaches the writer. */
   hasResynced?: boolean
 }
@@ -60,7 +61,10 @@ export class SignalDetector {
       if (verb === 'destroy') this.#resources.delete(name)
       // events2 was restarted, so events may be missing.
       if (verb === 'exists' && isKnown) this.#signal(followed, 'disturbed')
-      if (fields.has('suspended')) followed.isSuspended = fields.get('suspended') !== 'no'
+      const hadNoData = followed.suspended === 'no-data'
+      followed.suspended = fields.get('suspended') ?? followed.suspended
+      // The next event names the disk that has ended this suspension, in the same change of state.
+      if (verb === 'change' && hadNoData && fields.get('suspended') === 'no') return false
     } else if (object === 'device') this.#onDevice(followed, fields, newPrimary)
     else if (object === 'connection' || object === 'peer-device') {
       const id = Number(fields.get('peer-node-id'))
@@ -105,7 +109,7 @@ export class SignalDetector {
     const disks = [...peer.devices.values()].map((device) => device.get('peer-disk'))
     const isServed = peer.connection.get('connection') === 'Connected' && disks.length > 0 && disks.every((disk) => disk === 'UpToDate')
     const was = mayHaveMissedEvents ? 'passed' : peer.service
-    peer.service = isServed ? 'served' : followed.isSuspended === true && was !== 'passed' ? 'frozen' : 'passed'
+    peer.service = isServed ? 'served' : (followed.suspended ?? 'no') !== 'no' && was !== 'passed' ? 'frozen' : 'passed'
     if (isServed && was === 'frozen') this.#peerSignal(followed, peer, 'returnedInTime')
     if ((isServed && was !== 'passed') || peer.signals.returnedInTime === undefined) return
     peer.signals = { ...peer.signals, returnedInTime: undefined }

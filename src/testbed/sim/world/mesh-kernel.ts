@@ -29,6 +29,8 @@ export interface MeshEvents {
   readonly isConnectDue: () => boolean
   /** The writer resumes before it knows that a replica has become UpToDate. */
   readonly isWriteMissed: () => boolean
+  /** Two replicas meet while only one has marks from the loss of the writer. */
+  readonly isReconciled: () => boolean
   /** Both were written, so DRBD closes their connection. */
   readonly split: (mesh: Mesh) => void
   /** A replica discards its data on its agent's command. */
@@ -152,6 +154,7 @@ function meet(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): void {
   if (isOfDisks ? !joinDisks(mesh, a, b, events) : !fits(mesh, a, b) || !fits(mesh, b, a)) return
   mesh.changes += 1
   for (const side of [a, b]) side.isLeftOutdated &&= false
+  if (isOfDisks) for (const side of [a, b]) reconcile(mesh, side, side === a ? b : a, events)
   for (const side of [a, b]) keepGeneration(mesh, side)
   if (!atA.isPeerOutdated) meetAsWriter(mesh, a, b)
   if (!atB.isPeerOutdated) meetAsWriter(mesh, b, a)
@@ -185,6 +188,21 @@ function meet(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): void {
     const isInTime = side.isPrimary && side.isFrozen && other.disk === 'UpToDate' && !end.isSkipped && !end.isPassedOver
     if (isInTime && other.missesNextWrite !== true) signalOn(mesh, side, end, 'returnedInTime')
   }
+}
+
+/**
+ * Seen on DRBD 9.3.3: a replica that has lost the diskless writer has marked its recent writes. The other one outdates itself for a resync
+ * of those, which never begins.
+ */
+function reconcile(mesh: Mesh, side: MeshSide, other: MeshSide, events: MeshEvents): void {
+  if (side.disk !== 'UpToDate' || other.disk !== 'UpToDate' || side.claim !== other.claim) return
+  const writer = linkedPeers(mesh, side).find(({ isPrimary, part }) => isPrimary && part !== 'replica')
+  // A writer that has resumed without it has begun a new generation, although the model shows that only with the next write.
+  const isWaiting = writer !== undefined && (writer.isFrozen || endTo(writer, other.node)?.connection === 'Connected')
+  const lost = isWaiting ? endTo(other, writer.node) : undefined
+  if (lost?.isPeerPrimary !== true || lost.connection === 'Connected' || !events.isReconciled()) return
+  side.disk = 'Outdated'
+  side.isLeftOutdated = true
 }
 
 /** Seen on DRBD 9.3.3: the handshake shows a second Primary that this one does not reach, so it should outdate its disk, and cannot. */
