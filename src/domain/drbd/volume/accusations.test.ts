@@ -32,6 +32,11 @@ describe('a peer is accused', () => {
     expect(need(marked)).toBe('marks')
   })
 
+  test('but not if it is the only writer', () => {
+    const writing = (outOfSyncKib: number, a2: End) => withB1({ peerRole: 'Primary', outOfSyncKib }, {}, a2)
+    expect([{}, WRITER].map((a2) => need(writing(4, a2), { previous: writing(0, a2) }))).toEqual([undefined, 'marks'])
+  })
+
   test('if that mark shows only after the writer has closed the volume', () => {
     expect(need(withB1({ outOfSyncKib: 4 }, {}, { ...WRITER, peerRole: 'Secondary' }))).toBe('marks')
   })

@@ -141,7 +141,9 @@ function hasGainedMarks(connection: Connection, reading: RepairReading, isAway =
   }
   const wasWriter = ({ peer, connectionState }: Connection): boolean =>
     connectionState === 'Connected' && connectionTo(previous, peer)?.peerRole === 'Primary'
-  const hasWritten = (one: Connection): boolean => (one.peerRole === 'Primary' || wasWriter(one)) && hasKeptWriter(one)
+  // A peer does not miss its own writes.
+  const hasWritten = (one: Connection): boolean =>
+    one !== connection && (one.peerRole === 'Primary' || wasWriter(one)) && hasKeptWriter(one)
   const isWritten = resource.role === 'Primary' || resource.connections.some(hasWritten)
   if (!isWritten || resource.resyncs !== previous.resyncs) return false
   const isVerified = isNew(connection.signals?.verified, reading) || [before, connection].some(isVerifying)
