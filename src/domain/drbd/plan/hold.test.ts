@@ -28,6 +28,21 @@ test.each(['UpToDate', 'Consistent'] as const)('a replica that is %s keeps the o
   expect(planHold(cutOff({}, { a1: { ...AWAY, connectionState: 'StandAlone' } }), held)).toBeUndefined()
 })
 
+test('a writer with a disk also reconnects first, and an incomplete replica does not keep it out', () => {
+  const held = (disk: 'UpToDate' | 'Inconsistent') => [...heldPeers({ ...facts, resource: cutOff({ disk }, { a2: AWAY }) })]
+  expect([held('UpToDate'), held('Inconsistent')]).toEqual([['a1'], []])
+})
+
+test('the diskless one of two writers reconnects first', () => {
+  expect([...heldPeers({ ...facts, memory: remembered(['a1', 'a2'], { lostAtMs: 1_000, primaryInEpoch: 3 }) })]).toEqual(['a1'])
+})
+
+test('an incomplete replica keeps out a writer whose disk has failed', () => {
+  const ends = [storageEntry('a1', { isPrimary: true, isDetached: true, isPeerUpToDate: false })]
+  const reportOf = (peer: string) => (peer === 'a2' ? { ends, receivedAtMs: 2_000 } : undefined)
+  expect([...heldPeers({ ...facts, resource: cutOff({ disk: 'Inconsistent' }, { a2: AWAY }), reportOf })]).toEqual(['a2'])
+})
+
 test.each<[string, Partial<HoldFacts>]>([
   ['the writer is back', { resource: cutOff({}, { a2: WRITER }) }],
   ['the other replica is still connected', { resource: cutOff({}, { a1: {} }) }],

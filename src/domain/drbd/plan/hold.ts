@@ -1,10 +1,10 @@
 /**
- * After a short cut, a diskless writer and a complete replica meet first (docs/protocol/suspect-replicas.md, "The hold"). Pure.
+ * After a short cut, the writer and a complete replica meet first (docs/protocol/suspect-replicas.md, "The hold"). Pure.
  *
  *   this node is            it keeps out          because otherwise
  *   a complete replica      the other replicas    DRBD outdates it, and raises it as the writer connects, whose first write can then miss it
- *   an incomplete replica   the writer            the writer starts a data generation that no complete replica has, and refuses all of them
- *   the writer              a rebooted replica    the same; that replica's agent may start after DRBD has connected
+ *   an incomplete replica   a diskless writer     the writer starts a data generation that no complete replica has, and refuses all of them
+ *   a diskless writer       a rebooted replica    the same; that replica's agent may start after DRBD has connected
  */
 import type { StorageEntry } from '../../../consensus/wire/storage-report.ts'
 import type { ShownResource } from '../adapter/show.ts'
@@ -38,12 +38,15 @@ export function heldPeers({ resource, shown, memory, isVoter, lastFence, reportO
   const isAway = (one: Connection): boolean => one.connectionState !== 'Connected' && isVoter(one.peer) && isFreezing(shown, one)
   const isLostWriter = (one: Connection): boolean => {
     const { primaryInEpoch = -1, lostAtMs = -Infinity } = memory?.get(one.peer) ?? {}
-    return primaryInEpoch >= lastFence && nowMs - lostAtMs < MAX_HOLD_MS && isDisklessPeer(one) && isAway(one)
+    return primaryInEpoch >= lastFence && nowMs - lostAtMs < MAX_HOLD_MS && isAway(one)
   }
   const writers = connections.filter(isLostWriter)
   if (writers.length === 0 || role !== 'Secondary' || isDiskless(resource) || hasDisk(resource, 'Outdated')) return NOBODY
+  const diskless = writers.filter((one) => isDisklessPeer(one) || reportOf(one.peer)?.ends[0]?.isDetached === true)
+  // In a migration, the diskless one of two writers is first.
+  const first = diskless.length > 0 ? diskless : writers
   if (hasDisk(resource, 'UpToDate') || hasDisk(resource, 'Consistent'))
-    return namesOf(connections.filter((one) => !isDisklessPeer(one) && isAway(one)))
+    return namesOf(connections.filter((one) => !isDisklessPeer(one) && isAway(one) && !first.includes(one)))
   const isServed = ({ peer: writer }: Connection): boolean => {
     const endsOf = (node: string): readonly StorageEntry[] => {
       const report = reportOf(node)
@@ -54,7 +57,7 @@ export function heldPeers({ resource, shown, memory, isVoter, lastFence, reportO
     // Either agent may be down.
     return endsOf(writer).some((end) => end.isPeerUpToDate || !end.isPrimary) || connections.some(servesIt)
   }
-  return namesOf(writers.filter((one) => !isServed(one)))
+  return namesOf(diskless.filter((one) => !isServed(one)))
 }
 
 /**
