@@ -99,6 +99,11 @@ describe('the diskless writer', () => {
     expect([reads(writer(), { shown: shownOf(writer(), [], 'majority') }), reads(writer(), { suspects })]).toEqual([undefined, undefined])
   })
 
+  test('reads a repaired replica again before it stops reading the other', () => {
+    const swapped = { ...isOff, suspects: new Map([['a1', 'full']] as const), reportOf: () => [storageEntry('a2')] }
+    expect(planReads(viewOf('a2', writer(), swapped), false)?.command).toMatchObject({ kind: 'reads-on', peer: 'b1' })
+  })
+
   test('reads it again only when its own agent reports it as repaired', () => {
     const reporting = (ends: readonly StorageEntry[] | undefined) =>
       reads(writer(), { ...isOff, suspects: new Map(), reportOf: () => ends })

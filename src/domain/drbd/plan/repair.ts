@@ -138,8 +138,9 @@ function isSuspectPeer({ suspects, unread, late, reportOf }: RepairView, peer: s
 
 /** A diskless writer must not read from a suspect replica, unless that is its last one. */
 function mayStopReading(view: RepairView): boolean {
-  const { resource, shown } = view
-  const isReadable = (one: Connection): boolean => !isSuspectPeer(view, one.peer) && isConnectedUpToDate(one) && canStopReads(shown, one)
+  const { resource, shown, unread } = view
+  const isReadable = (one: Connection): boolean =>
+    !isSuspectPeer(view, one.peer) && !unread.has(one.peer) && isConnectedUpToDate(one) && canStopReads(shown, one)
   return resource.role === 'Primary' && isDiskless(resource) && resource.connections.some(isReadable)
 }
 
