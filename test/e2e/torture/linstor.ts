@@ -19,6 +19,10 @@ const ATTACH_MS = 60_000
 const CONNECT_MS = 1_500
 /** A full resync takes 25 s, so that it outlasts the next fault. */
 const RESYNC_KIB_A_SECOND = 160
+/** When no fault follows, it takes 3 s. */
+const FAST_RESYNC_FACTOR = 8
+
+const resyncRate = (factor: number): string => `${Math.ceil((factor * RESYNC_KIB_A_SECOND) / stretched(1))}k`
 
 interface Resource {
   readonly diskless: Set<NodeName>
@@ -37,7 +41,7 @@ function resourceFile(volume: Volume, { diskless, allowsTwoPrimaries }: Resource
   )
   const peers = nodes.filter((node) => node !== here && !(diskless.has(node) && diskless.has(here)))
   // Without c-max-rate, DRBD exceeds resync-rate as soon as its requests are answered.
-  const rate = `${Math.ceil(RESYNC_KIB_A_SECOND / stretched(1))}k`
+  const rate = resyncRate(1)
   return `resource ${volume.name} {
     options { quorum off; on-no-data-accessible suspend-io; on-suspended-primary-outdated disconnect; }
     net { fencing resource-and-stonith; rr-conflict retry-connect; verify-alg crc32c; allow-two-primaries ${allowsTwoPrimaries ? 'yes' : 'no'};
@@ -121,6 +125,20 @@ export class Linstor {
   adjust(node: NodeName, volumes: readonly Volume[] = VOLUMES): void {
     const { adjusted } = this.#satelliteOf(node)
     for (const volume of volumes) if (adjusted.has(volume)) adjusted.set(volume, '')
+  }
+
+  /** Changes nothing else, unlike an adjust. The next adjust makes it slow again. */
+  async setResyncSpeed(speed: 'slow' | 'fast'): Promise<void> {
+    const rate = resyncRate(speed === 'fast' ? FAST_RESYNC_FACTOR : 1)
+    const linesOn = (node: NodeName): readonly string[] =>
+      VOLUMES.filter(({ replicas }) => replicas.includes(node)).flatMap(({ name, replicas }) =>
+        replicas
+          .filter((peer) => peer !== node)
+          .map((peer) => `drbdsetup peer-device-options ${name} ${indexOf(peer)} 0 --resync-rate=${rate} --c-max-rate=${rate}`),
+      )
+    const limit = AbortSignal.any([this.#signal, AbortSignal.timeout(Math.round(stretched(RETRY_MS)))])
+    // A node that has not finished its boot starts with the slow rate.
+    await Promise.allSettled(NODES.map(async (node) => this.#guests.shell(node, linesOn(node).join('; '), limit)))
   }
 
   /** @returns false if LINSTOR would refuse, because a node is offline */

@@ -15,6 +15,8 @@ const PATIENCE_MS = 75_000
 /** Resyncs that repeat for ever are no recovery either. */
 const LIMIT_MS = 600_000
 const LOOK_MS = 2_000
+/** Resyncs become fast this long after the last repair, and again after each such time, because an adjust undoes that. */
+const SPEED_UP_MS = 10_000
 /** A writer runs if a write was acknowledged within this time. */
 const RUNNING_MS = 3_000
 
@@ -100,13 +102,17 @@ function judgeVolume(site: Site, volume: Volume, problem: string | undefined): r
 async function untilRecovered(site: Site, print: (line: string) => void): Promise<readonly Failure[]> {
   const wakeFile = ({ name }: Volume): string => wakeFileOf(join(site.directory, HISTORY_FILE), name)
   const startedAtMs = monotonicMs()
-  let [activeAtMs, printedAtMs] = [startedAtMs, startedAtMs]
+  let [activeAtMs, printedAtMs, spedUpAtMs] = [startedAtMs, startedAtMs, startedAtMs]
   for (;;) {
     await sleep(stretched(LOOK_MS), undefined, { signal: site.signal })
     const [problems, doubted] = await Promise.all([drbdProblems(site), doubtedVolumes(site)])
     const nowMs = monotonicMs()
     const isResyncing = [...problems.values()].some((problem) => /is (?:Sync|Verify)/.test(problem))
     if (isResyncing && nowMs - startedAtMs < stretched(LIMIT_MS)) activeAtMs = nowMs
+    if (isResyncing && nowMs - spedUpAtMs >= stretched(SPEED_UP_MS)) {
+      spedUpAtMs = nowMs
+      await site.linstor.setResyncSpeed('fast')
+    }
     const leftMs = activeAtMs + stretched(PATIENCE_MS) - nowMs
     // A write can make DRBD repair what it would otherwise miss, so idle writers sleep for as long as possible.
     for (const volume of VOLUMES) if (!problems.has(volume) || leftMs < stretched(4 * RUNNING_MS)) writeFileSync(wakeFile(volume), '')
@@ -148,7 +154,11 @@ export async function judgeSite(site: Site, print: (line: string) => void, befor
   const first = await untilRecovered(site, print)
   const interventions = first.filter(({ kind }) => kind === 'no recovery' || kind === 'lasting alarm')
   if (interventions.length > 0) await beforeOperator()
-  for (const failure of interventions) {
+  // The alarm's advice comes first. A VM that still writes then needs no reconnect, which would make a stale replica UpToDate.
+  const alarms = interventions.filter(({ kind }) => kind === 'lasting alarm')
+  const isRepaired = ({ volume: name }: Failure): boolean =>
+    alarms.some(({ volume }) => volume === name) && VOLUMES.some((volume) => volume.name === name && isWriting(site, volume))
+  for (const failure of [...alarms, ...interventions.filter((one) => !alarms.includes(one) && !isRepaired(one))]) {
     print(`  OPERATOR for ${failure.volume}: ${failure.text}`)
     await intervene(site, failure)
   }

@@ -55,7 +55,7 @@ export async function runRounds(site: Site, plan: Plan, tally: Tally, show: (lin
   }
   await warmUp(site, print)
   for (let round = plan.nextRound(); round !== undefined; round = plan.nextRound()) {
-    await sleep(stretched(CALM_MS), undefined, { signal: site.signal })
+    await Promise.all([site.linstor.setResyncSpeed('slow'), sleep(stretched(CALM_MS), undefined, { signal: site.signal })])
     print(`round ${round}`)
     const faults = await causeFaults(site, planRound(plan.seed, round, plan.kinds), print)
     print('  all faults are repaired')
