@@ -148,9 +148,7 @@ export function createMetrics() {
     replicaRepairs: counter('storage_repairs_total', 'Copies that this agent ordered to a suspect replica: `marked` blocks, or `full`.', [
       'copy',
     ]),
-    drbdFailures: counter('drbd_command_failures_total', 'Commands of drbdsetup that failed, by command; each is tried again.', [
-      'command',
-    ]),
+    drbdFailures: counter('drbd_command_failures_total', 'Commands of drbdsetup that failed, by command.', ['command']),
 
     // The API server's datastore, on the nodes that have an instance of it.
     datastorePrimary: gauge('datastore_primary', '1 while the datastore’s instance on this node is the primary.'),
