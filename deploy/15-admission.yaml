@@ -285,7 +285,7 @@ spec:
       message: of the status of a pod, an agent writes that it failed because its node was fenced, and nothing else
 ---
 # What an agent deletes: the pod and the instance that it has seen, by uid. On its own node it only deletes pods gracefully, so that the
-# kubelet unmounts their volumes before a maintenance or shutdown.
+# kubelet unmounts their volumes before a maintenance or shutdown, and to restart virt-handler after an un-fence.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:

@@ -168,6 +168,7 @@ spec:
             - name: dev
               mountPath: /host/dev
             # To enter the network namespace that DRBD runs in. By default, Piraeus uses that of its satellite pod.
+            # Also the way to the host's /run, where the agent removes KubeVirt's records of the VMs that a fence has killed.
             - name: proc
               mountPath: /host/proc
               readOnly: true

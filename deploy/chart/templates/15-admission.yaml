@@ -275,7 +275,7 @@ spec:
 {{ include "roomfence.policyBinding" (list . "roomfence-agent-pods") }}
 ---
 # What an agent deletes: the pod and the instance that it has seen, by uid. On its own node it only deletes pods gracefully, so that the
-# kubelet unmounts their volumes before a maintenance or shutdown.
+# kubelet unmounts their volumes before a maintenance or shutdown, and to restart virt-handler after an un-fence.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:

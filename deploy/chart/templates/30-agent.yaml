@@ -214,6 +214,7 @@ spec:
               mountPath: /host/dev
             {{- end }}
             # To enter the network namespace that DRBD runs in. By default, Piraeus uses that of its satellite pod.
+            # Also the way to the host's /run, where the agent removes KubeVirt's records of the VMs that a fence has killed.
             - name: proc
               mountPath: /host/proc
               readOnly: true

@@ -26,6 +26,7 @@ import { messageOf } from '../../lib/problem.ts'
 import { PROCESS_ZERO_MS, realClock } from '../../lib/time/clock.ts'
 import { Agent, type Journal } from './agent.ts'
 import type { AgentContext } from './context.ts'
+import { clearGhostRecords } from './guard/ghost-records.ts'
 import { guardOnHost, PodGuard } from './guard/guard.ts'
 import { realGuardHost } from './guard/guard-host.ts'
 import { podPriorities, podsNotBound } from './guard/own-pods.ts'
@@ -128,9 +129,11 @@ function firstState({ configuration, self, opened }: AgentContext): State {
   })
 }
 
-async function isAllBound({ env: { client, state, signal, log }, guard }: Agent): Promise<boolean> {
+async function isAllBound({ env, guard }: Agent): Promise<boolean> {
+  const { client, state, signal, log } = env
   const pods = await podsNotBound(client, state().self.node, await guard.pods.alive(), signal)
   if (pods.length > 0) log.warn({ pods }, 'pods that were deleted meanwhile are still here: all stays paused until their end')
+  else await clearGhostRecords(env, async () => guard.pods.alive())
   return pods.length === 0
 }
 

@@ -159,7 +159,10 @@ const drbd = group(
   {
     program: textOr(/^(?:\/[^\0]*|[A-Za-z0-9_-]+)$/, 'drbdsetup', 'The drbdsetup program.', 'a program name, or an absolute path'),
     procDrbd: fileOr('/proc/drbd', 'The file with the kernel module’s version. If it is missing, the node has no DRBD.'),
-    hostProc: fileOr('/host/proc', 'The host’s /proc. The agent finds the network namespace of DRBD’s connections there.'),
+    hostProc: fileOr(
+      '/host/proc',
+      'The host’s /proc. The agent finds the network namespace of DRBD’s connections there, and KubeVirt’s ghost records.',
+    ),
     nft: textOr(
       /^(?:\/[^\0]*|[A-Za-z0-9_-]+)$/,
       'nft',
