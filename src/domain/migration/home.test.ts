@@ -21,7 +21,7 @@ const preferring = (...terms: readonly (readonly [weight: number, operator: stri
 }
 
 /** One VM, which runs on a1. */
-function planFor(more: Partial<Guest>, fences: readonly Fence[] = [], standings: Readonly<Record<string, string>> = {}) {
+function planFor(more: Partial<Guest>, fences: readonly Fence[] = [], standings: Readonly<Record<string, string>> = {}, hosts = nodes) {
   const guest: Guest = {
     ...migratableView({ metadata: { namespace: 'apps', name: 'db', uid: 'db' }, status: { phase: 'Running', nodeName: 'a1' } }),
     notedHome: '',
@@ -31,7 +31,7 @@ function planFor(more: Partial<Guest>, fences: readonly Fence[] = [], standings:
   const members = NODES.map(
     (node): MemberStatus => ({ node, room: node.slice(0, 1), standing: standings[node] ?? 'voting', isInMaintenance: false }),
   )
-  return planHomecoming({ site: { roomLabel: 'room', nodes, pods: [], guests: [guest] }, fences, members })
+  return planHomecoming({ site: { roomLabel: 'room', nodes: hosts, pods: [], guests: [guest] }, fences, members })
 }
 
 test.each<[string, Partial<Guest>, Fence[], string | undefined]>([
@@ -62,4 +62,11 @@ test('a VM cannot return to processors that are older than the one it started on
 test('the annotation of a VM at home stays while an old fence names another room', () => {
   expect(planFor({ notedHome: 'a' }).settled).toHaveLength(1)
   expect(planFor({ notedHome: 'a' }, [fence(7, 'b1')]).settled).toEqual([])
+})
+
+test('a virt-handler that restarts is awaited only if a VM cannot return without it', () => {
+  const hosts = nodes.map((node) => ({ ...node, labels: { ...node.labels, 'kubevirt.io/schedulable': String(node.name !== 'b1') } }))
+  const awaited = (model: string) =>
+    planFor({ notedHome: 'b', launcher: { name: 'launcher', nodeSelector: { [`${MODEL}${model}`]: 'true' } } }, [], {}, hosts).awaited
+  expect([awaited('Old'), awaited('New')]).toEqual([[], ['virt-handler on b1 is not ready']])
 })

@@ -94,8 +94,8 @@ const isBack = (host: NodeView, members: readonly MemberStatus[]): boolean =>
 export interface ReturnPlan extends Homecoming {
   /** Nodes that `evacuate` cordoned, and that are in service again. */
   readonly uncordon: readonly NodeView[]
-  /** Members that this plan needs, and that are on their way back. */
-  readonly awaited: readonly MemberStatus[]
+  /** Why to wait for each node that this plan needs, and that is on its way back. */
+  readonly awaited: readonly string[]
   /** VMs that are at home and no longer need their annotation. */
   readonly settled: readonly Guest[]
 }
@@ -122,6 +122,12 @@ export function planHomecoming(input: HomeInput): ReturnPlan {
   })
   const cordoned = site.nodes.filter(({ cordon }) => cordon === 'evacuate')
   const isNeeded = ({ node, room }: MemberStatus): boolean => away.has(room) || cordoned.some(({ name }) => name === node)
+  // virt-handler restarts after an un-fence.
+  const isStarting = ({ labels }: NodeView): boolean =>
+    labels['kubevirt.io/schedulable'] === 'false' && vms.some(({ home, waitsFor }) => home === labels[site.roomLabel] && waitsFor !== '')
+  const whyAwaited = (member: MemberStatus): string | undefined =>
+    whyNotBack(member) ??
+    (site.nodes.some((host) => host.name === member.node && isStarting(host)) ? `virt-handler on ${member.node} is not ready` : undefined)
   // Without its annotation, an old fence could name another home.
   const isSettled = (guest: Guest): boolean =>
     guest.notedHome !== '' &&
@@ -130,7 +136,7 @@ export function planHomecoming(input: HomeInput): ReturnPlan {
     roomLabel: site.roomLabel,
     vms,
     uncordon: cordoned.filter((host) => isBack(host, members)),
-    awaited: members.filter((member) => !member.isInMaintenance && whyNotBack(member) !== undefined && isNeeded(member)),
+    awaited: members.filter((member) => !member.isInMaintenance && isNeeded(member)).flatMap((member) => whyAwaited(member) ?? []),
     settled: running.filter(isSettled),
   }
 }

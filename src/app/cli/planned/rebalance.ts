@@ -25,7 +25,7 @@ async function planWhenBack(run: MigrationRun, readMembers: ReadMembers) {
     const members = await retry(run, readMembers)
     const plan = await planNow(run, members)
     if (plan.awaited.length === 0 || performance.now() >= run.untilMs) return { members, ...plan }
-    const text = plan.awaited.map(whyNotBack).join('; ')
+    const text = plan.awaited.join('; ')
     if (text !== shown) run.print(`waiting: ${text} (kubectl roomfence status shows why)`)
     shown = text
     await sleep(SLOWER * run.lookEveryMs)
