@@ -117,6 +117,24 @@ describe('the diskless writer', () => {
     expect([reads(frozen, late), reads(frozen, late, true), reads(frozen, withQuorum)]).toEqual(['reads-off', undefined, undefined])
   })
 
+  test.each<[string, Partial<StorageEntry>, string | undefined]>([
+    ['Inconsistent', { repair: { isUnready: true, isIncomplete: true } }, 'reads-on'],
+    ['without a disk', { repair: { isUnready: true }, isDetached: true }, 'reads-on'],
+    ['Outdated', { repair: {} }, 'reads-on'],
+    ['Consistent', { repair: { isUnready: true } }, undefined],
+  ])('judges by the report of a lost replica that is %s whether it needs the suspect', (_, a1, command) => {
+    const reportOf = (peer: string) => (peer === 'a1' ? [storageEntry('a2', { isOwnUpToDate: false, ...a1 })] : undefined)
+    const late = { suspects: new Map(), late: new Set(['b1']), reportOf }
+    const frozen = writer(AWAY, true)
+    expect([reads(frozen, { ...isOff, reportOf }), reads(frozen, late)]).toEqual([command, command ? undefined : 'reads-off'])
+  })
+
+  test('does not need the suspect for an Outdated replica while it is suspended for lack of data', () => {
+    const frozen = writer(AWAY, true)
+    const reportOf = (peer: string) => (peer === 'a1' ? [storageEntry('a2', { isOwnUpToDate: false, repair: {} })] : undefined)
+    expect(reads({ ...frozen, suspended: { ...frozen.suspended, noData: true } }, { ...isOff, reportOf })).toBeUndefined()
+  })
+
   test('reads it again before it runs without any other replica', () => {
     const frozen = writer(AWAY, true)
     expect([reads(frozen, isOff), reads(frozen, isOff, true), reads(writer(AWAY), isOff)]).toEqual([undefined, 'reads-on', 'reads-on'])

@@ -144,17 +144,30 @@ function mayStopReading(view: RepairView): boolean {
   return resource.role === 'Primary' && isDiskless(resource) && resource.connections.some(isReadable)
 }
 
+/**
+ * Whether a frozen writer will have a replica to read when DRBD thaws it. DRBD also thaws it for one that returns incomplete or Outdated, and
+ * then fails each read. Only a writer that is suspended for lack of data waits until an Outdated one is UpToDate.
+ */
+function expectsReadable(view: RepairView): boolean {
+  const { connections, suspended } = view.resource
+  const isUsable = (end: StorageEntry | undefined): boolean => {
+    if (end === undefined || end.isOwnUpToDate) return true
+    return end.repair?.isIncomplete !== true && end.isDetached !== true && (end.repair?.isUnready === true || suspended.noData)
+  }
+  return connections.some((one) => !isDisklessPeer(one) && !isSuspectPeer(view, one.peer) && isUsable(view.reportOf(one.peer)?.[0]))
+}
+
 /** It precedes every other step, so the writer can read its last replica before it is thawed. */
 export function planReads(view: RepairView, isAboutToThaw: boolean): Run | undefined {
   const { resource, shown, suspects, unread, late } = view
   if (suspects.size + unread.size + late.size === 0) return undefined
   const mayStop = mayStopReading(view)
+  const mayStayOff = resource.suspended.fencing && !isAboutToThaw && expectsReadable(view)
   for (const connection of resource.connections) {
     const { peer, peerNodeId } = connection
     const target = { resource: resource.name, peer, peerNodeId }
-    // A frozen writer reads nothing, and DRBD thaws it only when it has its other replicas again.
     const isOffWhileFrozen = unread.has(peer) || (late.has(peer) && canStopReads(shown, connection))
-    const isUnwanted = isSuspectPeer(view, peer) && (mayStop || (isOffWhileFrozen && resource.suspended.fencing && !isAboutToThaw))
+    const isUnwanted = isSuspectPeer(view, peer) && (mayStop || (isOffWhileFrozen && mayStayOff))
     // LINSTOR's adjust turns reads on again.
     if (isUnwanted && optionsOf(shown, connection)?.allowRemoteRead === true)
       return { kind: 'run', command: { kind: 'reads-off', ...target }, why: `the replica on ${peer} may lack writes` }

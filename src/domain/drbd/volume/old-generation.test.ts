@@ -58,10 +58,6 @@ describe('a replica that the writer had not been writing to', () => {
     expect([isLate(frozen, { b1: {} }), isLate(frozen, {}), isLate(frozen, { b1: { isDetached: true } })]).toEqual([true, false, false])
   })
 
-  test.each([{ isDetached: true }, { repair: { isIncomplete: true } }] as const)('is not late if the other replica reports %j', (a1) => {
-    expect(isLate(frozen, { a1, b1: {} })).toBe(false)
-  })
-
   test('stays late until the other replica reports no mark, three seconds after the thaw', () => {
     const marked = { a1: { repair: { hasMarks: true } } } as const
     const cases = [isLate(resumed, { a1: {} }, 3_999), isLate(resumed, {}), isLate(resumed, marked), isLate(resumed, { a1: {} })]

@@ -81,8 +81,6 @@ export function lateReplicas(
     return new Set([...unsettled, ...rising.map(({ peer }) => peer)])
   }
   const isDetached = (peer: string): boolean => reportOf(peer)?.ends[0]?.isDetached === true
-  // DRBD thaws the writer for such a replica too, and it then needs another one to read.
-  if (mirrors.peers.every((peer) => isDetached(peer) || reportOf(peer)?.ends[0]?.repair?.isIncomplete === true)) return new Set()
   const replicas = connections.filter((one) => !isDisklessPeer(one)).map(({ peer }) => peer)
   return new Set(replicas.filter((peer) => !mirrors.peers.includes(peer) && reportOf(peer) !== undefined && !isDetached(peer)))
 }

@@ -6,6 +6,7 @@ import type { ShownResource } from '../../../domain/drbd/adapter/show.ts'
 import {
   allowsTwoPrimaries,
   endTo,
+  feedOf,
   hasDoomedWrite,
   hasQuorum,
   linkedPeer,
@@ -97,7 +98,12 @@ function resourceOf(world: World, mesh: Mesh, side: MeshSide, earlier: Earlier |
   return {
     name: mesh.name,
     role: side.isPrimary ? 'Primary' : 'Secondary',
-    suspended: { user: side.isSuspended, noData: false, fencing: side.isFrozen, quorum: side.isPrimary && !isQuorate },
+    suspended: {
+      user: side.isSuspended,
+      noData: side.isFrozen && feedOf(mesh, side) === undefined,
+      fencing: side.isFrozen,
+      quorum: side.isPrimary && !isQuorate,
+    },
     forceIoFailures: false,
     ...(hasDoomedWrite(mesh, side) && { hasStrandedRequests: true }),
     resyncs: side.resyncs,
