@@ -274,6 +274,16 @@ describe('the entry for a connected peer', () => {
     expect([hasMissedNothing({}), hasMissedNothing({ signals: { returnedInTime: 1 } as never })]).toEqual([undefined, true])
   })
 
+  test('shows no failed disk while LINSTOR is still bringing the volume up', () => {
+    const unattached = (...connections: readonly Partial<Connection>[]) => {
+      const { volumes, ...resource } = replica()
+      const ends = connections.flatMap((change) => replica({ connectionState: 'StandAlone', ...change }).connections)
+      const bare = { ...resource, volumes: volumes.map((one) => ({ ...one, diskState: 'Diskless' as const })), connections: ends }
+      return entryOf(bare, { memory: remembered(['b1']) })?.isDetached
+    }
+    expect([unattached(), unattached({ isBeingSetUp: true }), unattached({})]).toEqual([undefined, undefined, true])
+  })
+
   test('has the fields for repairs only in a format that can carry them', () => {
     const resource = volumeWith({ b1: {} })
     expect([entryOf(resource)?.repair, entryOf(resource, {}, 2)?.repair]).toEqual([{}, undefined])

@@ -89,6 +89,8 @@ export function ownEntries(replica: OwnReplica, isCurrent: boolean, snapshot: Kn
     connections.some((one) => roomOf(one) === roomOf(lost) && isConnectedUpToDate(one) && isFreezing(shown, one))
   // A peer stays lost when LINSTOR deletes its connection.
   const removed = [...(memory?.keys() ?? [])].filter((peer) => isLost(peer) && !connections.some((one) => one.peer === peer))
+  // After a boot, LINSTOR attaches the disk only just before it connects.
+  const isComingUp = (memory?.size ?? 0) > removed.length && connections.every(({ isBeingSetUp }) => isBeingSetUp)
   const peers = [...connections.map(({ peer }) => peer), ...removed]
   return (peers.length === 0 ? [''] : peers).map((peer, index) => {
     const connection = connections[index]
@@ -111,7 +113,7 @@ export function ownEntries(replica: OwnReplica, isCurrent: boolean, snapshot: Kn
       isUnlocked: isFree && isLost(peer),
       isCutByForce: isClosed && fenced.has(peer) && ((isCut && isKnownFrozen(peer)) || isTakenOver(peer)),
       ...(hasDiskFlags && isPeerSkipped && { isPeerSkipped }),
-      ...(hasDiskFlags && isDetached(resource) && { isDetached: true }),
+      ...(hasDiskFlags && isDetached(resource) && !isComingUp && { isDetached: true }),
       ...(hasLosses && isConnected && { losses: connection.losses ?? 0 }),
       ...(hasDiskFlags && repairFields(replica, peer, connection)),
       ...(hasVerdicts && {
