@@ -36,6 +36,11 @@ describe('the history', () => {
     expect(kindsOf(judgeHistory([...overwritten, event]))).toEqual(kinds)
   })
 
+  test('a failed read is a violation, and a refused open is not', () => {
+    const failing = (error: string) => kindsOf(judgeHistory([{ ...on('a2'), type: 'failed', error, atMs: 30 }]))
+    expect(['read 1 1: Input/output error', 'disk /dev/drbd1: Read-only file system'].map(failing)).toEqual([['I/O error'], []])
+  })
+
   test('a write that was never acknowledged may be read or lost', () => {
     expect(judgeHistory([...overwritten, ...write('a2', 1, 25), read(1, 30, stampAt(25)), read(1, 40, stampAt(20))])).toEqual([])
   })

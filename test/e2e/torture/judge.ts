@@ -3,7 +3,15 @@ import type { HistoryEvent } from './history.ts'
 import { BLOCK_BYTES } from './layout.ts'
 
 export interface Violation {
-  readonly kind: 'two writers' | 'stale read' | 'lost write' | 'missing write' | 'replicas differ' | 'no recovery' | 'lasting alarm'
+  readonly kind:
+    | 'two writers'
+    | 'stale read'
+    | 'I/O error'
+    | 'lost write'
+    | 'missing write'
+    | 'replicas differ'
+    | 'no recovery'
+    | 'lasting alarm'
   /** When it happened. For a lost or missing write, that is its acknowledgement. */
   readonly atMs: number
   readonly text: string
@@ -75,9 +83,18 @@ function staleReads(events: readonly HistoryEvent[]): readonly Violation[] {
   })
 }
 
+/** A guest's file system would go read-only. An open that is refused, and the loss of the node's power, are other errors. */
+const ioErrors = (events: readonly HistoryEvent[]): readonly Violation[] =>
+  events.flatMap((event) =>
+    event.type === 'failed' && event.error.endsWith('Input/output error')
+      ? [{ kind: 'I/O error', atMs: event.atMs, text: `${event.node}: ${event.error}` }]
+      : [],
+  )
+
 export const judgeHistory = (events: readonly HistoryEvent[]): readonly Violation[] => [
   ...summarized(secondWriters(events)),
   ...summarized(staleReads(events)),
+  ...summarized(ioErrors(events)),
 ]
 
 /** The backing disks of a volume, read while its writer runs. */

@@ -10,7 +10,7 @@ import { type NodeName, NODES, type Volume, VOLUMES, wakeFileOf } from './layout
 import { chooseReplica, doubtedVolumes, reconnect, restartVm, unfence } from './operator.ts'
 import { HISTORY_FILE, type Site } from './site.ts'
 
-/** Counted from the last repair or resync. */
+/** Counted from the last repair, or from the last start or end of a resync. */
 const PATIENCE_MS = 75_000
 /** Resyncs that repeat for ever are no recovery either. */
 const LIMIT_MS = 600_000
@@ -103,13 +103,16 @@ async function untilRecovered(site: Site, print: (line: string) => void): Promis
   const wakeFile = ({ name }: Volume): string => wakeFileOf(join(site.directory, HISTORY_FILE), name)
   const startedAtMs = monotonicMs()
   let [activeAtMs, printedAtMs, spedUpAtMs] = [startedAtMs, startedAtMs, startedAtMs]
+  let lastResyncs = ''
   for (;;) {
     await sleep(stretched(LOOK_MS), undefined, { signal: site.signal })
     const [problems, doubted] = await Promise.all([drbdProblems(site), doubtedVolumes(site)])
     const nowMs = monotonicMs()
-    const isResyncing = [...problems.values()].some((problem) => /is (?:Sync|Verify)/.test(problem))
-    if (isResyncing && nowMs - startedAtMs < stretched(LIMIT_MS)) activeAtMs = nowMs
-    if (isResyncing && nowMs - spedUpAtMs >= stretched(SPEED_UP_MS)) {
+    const resyncs = [...problems].flatMap(([{ name }, problem]) => (/is (?:Sync|Verify)/.test(problem) ? `${name} ${problem}` : [])).join()
+    // A resync takes less than the patience, unless it hangs.
+    if (resyncs !== lastResyncs && nowMs - startedAtMs < stretched(LIMIT_MS)) activeAtMs = nowMs
+    lastResyncs = resyncs
+    if (resyncs !== '' && nowMs - spedUpAtMs >= stretched(SPEED_UP_MS)) {
       spedUpAtMs = nowMs
       await site.linstor.setResyncSpeed('fast')
     }
