@@ -17,6 +17,8 @@ const LIMIT_MS = 600_000
 const LOOK_MS = 2_000
 /** Resyncs become fast this long after the last repair, and again after each such time, because an adjust undoes that. */
 const SPEED_UP_MS = 10_000
+/** The time that the operator gives `use-replica`. */
+const CHOICE_MS = 15_000
 /** A writer runs if a write was acknowledged within this time. */
 const RUNNING_MS = 3_000
 
@@ -142,6 +144,21 @@ async function intervene(site: Site, { volume: name, kind }: Failure): Promise<v
   return reconnect(site, volume, isWriting(site, volume))
 }
 
+/** An alarm's advice comes first. A VM that writes after that needs no reconnect, which could make a stale replica UpToDate. */
+async function operate(site: Site, failures: readonly Failure[], print: (line: string) => void): Promise<void> {
+  const act = async (failure: Failure): Promise<void> => {
+    print(`  OPERATOR for ${failure.volume}: ${failure.text}`)
+    await intervene(site, failure)
+  }
+  const alarms = failures.filter(({ kind }) => kind === 'lasting alarm')
+  const others = failures.filter((one) => !alarms.includes(one))
+  const wasChosen = ({ volume }: Failure): boolean => alarms.some((alarm) => alarm.volume === volume)
+  for (const alarm of alarms) await act(alarm)
+  if (others.some(wasChosen)) await sleep(stretched(CHOICE_MS), undefined, { signal: site.signal })
+  for (const failure of others)
+    if (!wasChosen(failure) || !VOLUMES.some((volume) => volume.name === failure.volume && isWriting(site, volume))) await act(failure)
+}
+
 export interface Verdict {
   readonly failures: readonly Failure[]
   /** What an operator had to un-fence, reconnect, restart or decide. */
@@ -157,14 +174,7 @@ export async function judgeSite(site: Site, print: (line: string) => void, befor
   const first = await untilRecovered(site, print)
   const interventions = first.filter(({ kind }) => kind === 'no recovery' || kind === 'lasting alarm')
   if (interventions.length > 0) await beforeOperator()
-  // The alarm's advice comes first. A VM that still writes then needs no reconnect, which would make a stale replica UpToDate.
-  const alarms = interventions.filter(({ kind }) => kind === 'lasting alarm')
-  const isRepaired = ({ volume: name }: Failure): boolean =>
-    alarms.some(({ volume }) => volume === name) && VOLUMES.some((volume) => volume.name === name && isWriting(site, volume))
-  for (const failure of [...alarms, ...interventions.filter((one) => !alarms.includes(one) && !isRepaired(one))]) {
-    print(`  OPERATOR for ${failure.volume}: ${failure.text}`)
-    await intervene(site, failure)
-  }
+  await operate(site, interventions, print)
   const last = interventions.length > 0 ? await untilRecovered(site, print) : []
   const all = [...early, ...damage(), ...first.filter((one) => !interventions.includes(one)), ...last]
   return { failures: [...new Map(all.map((one) => [`${one.volume} ${one.kind}`, one])).values()], interventions }
