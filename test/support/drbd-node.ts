@@ -52,6 +52,7 @@ export function planFactsOf(membership: Membership, saved: SavedVolume, ...leavi
     unready: nobody(),
     stalls: new Map(),
     copies: undefined,
+    isKilled: false,
     hasFailed: false,
     isProvedByStorage: () => false,
     isInUse: () => false,

@@ -136,3 +136,12 @@ test('a takeover thaws its writer only after the other replica has outlasted a p
   const facts = planFactsOf(fencing(first, 'b1'), saved)
   expect([2_900, 60_000].map((nowMs) => planned({ ...facts, nowMs }, cut))).toEqual(['wait', 'resume-io 1000'])
 })
+
+test('a resync target with stranded writes is demoted once its pods are killed, and not before', () => {
+  const stranded = { ...volumeWith({ b1: AWAY }, { role: 'Primary', disk: 'Inconsistent' }), hasStrandedRequests: true as const }
+  const facts = planFactsOf(first, keptAfter(stranded))
+  expect([planned({ ...facts, isKilled: true }, stranded), planned(facts, stranded)]).toEqual([
+    `secondary --force ${stranded.name}`,
+    expect.not.stringContaining('secondary'),
+  ])
+})

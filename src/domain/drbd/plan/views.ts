@@ -64,6 +64,8 @@ export interface PlanFacts {
   /** See `ConnectionView`. */
   readonly tried: ReadonlySet<string>
   readonly ordered: ReadonlySet<string>
+  /** This agent has killed the volume's pods, and their writes still wait (frozen-writers.ts). */
+  readonly isKilled: boolean
   /** Whether the last command for a resource failed. */
   readonly hasFailed: boolean
   /** When the present membership was learned. */

@@ -249,6 +249,7 @@ export class VolumeReview {
       isInUse: () => hasPod(volume.name) || volume.mayBeOpen(volume.resource, nowMs()),
       tried: volume.tried(nowMs()),
       ordered: volume.ordered,
+      isKilled: volume.kill === 'done',
       hasFailed: volume.failure !== undefined,
     }
   }
