@@ -5,7 +5,7 @@ import { namesIn } from '../../../domain/containment/workloads.ts'
 import type { Env } from '../../../domain/env.ts'
 import { GRACEFUL_SECONDS } from '../../../domain/failover/plan/held-mounts.ts'
 import { readSmallFileAsync } from '../../../lib/disk/files.ts'
-import { isKubeError } from '../../../lib/kubernetes/errors.ts'
+import { ignoring, isKubeError } from '../../../lib/kubernetes/errors.ts'
 import { listPodsOn, type PodView } from '../../../lib/kubernetes/pod.ts'
 import { paths } from '../../../lib/kubernetes/resources.ts'
 
@@ -38,7 +38,9 @@ export async function clearGhostRecords({ configuration, client, signal, log }: 
     if (stale.length === 0) return
     // virt-handler reads the files only when it starts. They go last, so that another attempt still finds them.
     for (const { namespace, name, uid } of (await listPodsOn(client, configuration.node, { signal })).filter(isHandler))
-      await client.delete(paths.pod(namespace, name), { uid, gracePeriodSeconds: GRACEFUL_SECONDS, signal }).catch(unlessGone)
+      await client
+        .delete(paths.pod(namespace, name), { uid, gracePeriodSeconds: GRACEFUL_SECONDS, signal })
+        .catch(ignoring('not-found', 'conflict'))
     await Promise.all(stale.map(async (file) => rm(file, { force: true })))
     log.info({ records: stale.length }, 'virt-handler restarts, so that the VMs that this fence has killed can return')
   } catch (error) {
@@ -49,8 +51,4 @@ export async function clearGhostRecords({ configuration, client, signal, log }: 
       'cannot clear KubeVirt’s ghost records: if this fence has killed VMs here, reboot this node so that they can return',
     )
   }
-}
-
-function unlessGone(error: unknown): void {
-  if (!isKubeError(error, 'not-found', 'conflict')) throw error
 }
