@@ -53,6 +53,7 @@ export function planFactsOf(membership: Membership, saved: SavedVolume, ...leavi
     stalls: new Map(),
     copies: undefined,
     isKilled: false,
+    hasFirewall: false,
     hasFailed: false,
     isProvedByStorage: () => false,
     isInUse: () => false,

@@ -52,6 +52,8 @@ export const CONNECT_RETRY_MS = 5_000
 export const MAX_CONNECT_RETRY_MS = 60_000
 /** A connection that DRBD has refused for this long raises an alarm. More than the first two retries; a VM may be frozen meanwhile. */
 export const REFUSED_AFTER_MS = 30_000
+/** Time for the firewall to take effect, and for a handshake from before that to show. Below `detectMs`, so a failover finds the peer disconnected. */
+export const HOLD_SETTLE_MS = 2_000
 /** The longest hold. More than the outage of all switches that a site outlasts; the replicas stay apart for this long if the writer is gone. */
 export const MAX_HOLD_MS = 240_000
 

@@ -66,6 +66,8 @@ export class Firewall {
   #saving = Promise.resolve()
   #applied: { readonly key: string; readonly atMs: number } | undefined
   #isRunning = false
+  /** What was asked for while nft ran. */
+  #waiting: (() => void) | undefined
 
   /** @param file where the blocked paths are saved. Without it, nothing is saved or restored. */
   constructor(program: string, file: string | undefined) {
@@ -82,6 +84,7 @@ export class Firewall {
     const key = JSON.stringify(paths)
     this.#save(key)
     const isIdle = paths.length === 0 && this.problem === undefined
+    this.#waiting = this.#isRunning ? () => this.block(paths, nowMs) : undefined
     if (this.#isRunning || (this.#applied?.key === key && (isIdle || nowMs - this.#applied.atMs < APPLY_RETRY_MS))) return
     this.#applied = { key, atMs: nowMs }
     void this.#apply(transaction(paths, 'replace'))
@@ -91,6 +94,7 @@ export class Firewall {
     this.#isRunning = true
     this.problem = await runNft(this.#program, commands)
     this.#isRunning = false
+    this.#waiting?.()
   }
 
   /** A slow disk must not delay the rules. A failed save is repeated at the next call. */

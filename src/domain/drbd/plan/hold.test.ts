@@ -5,7 +5,7 @@ import { AWAY, type End, volumeWith, WRITER } from '../../../../test/support/rep
 import { storageEntry } from '../../../../test/support/storage-entry.ts'
 import { remembered } from '../../../../test/support/survivor-views.ts'
 import type { StorageEntry } from '../../../consensus/wire/storage-report.ts'
-import { MAX_HOLD_MS } from '../times.ts'
+import { HOLD_SETTLE_MS, MAX_HOLD_MS } from '../times.ts'
 import { heldPeers, type HoldFacts, planHold, unreadyReplicas } from './hold.ts'
 
 const cutOff = (own: Parameters<typeof volumeWith>[1] = {}, ends: Readonly<Record<string, End>> = {}) =>
@@ -24,8 +24,14 @@ const facts: HoldFacts = {
 
 test.each(['UpToDate', 'Consistent'] as const)('a replica that is %s keeps the other replica disconnected', (disk) => {
   const held = heldPeers({ ...facts, resource: cutOff({ disk }) })
-  expect(planHold(cutOff(), held)?.command).toMatchObject({ kind: 'disconnect-force', peer: 'a1' })
-  expect(planHold(cutOff({}, { a1: { ...AWAY, connectionState: 'StandAlone' } }), held)).toBeUndefined()
+  expect(planHold(cutOff(), held, { ...facts, hasFirewall: false })?.command).toMatchObject({ kind: 'disconnect-force', peer: 'a1' })
+  expect(planHold(cutOff({}, { a1: { ...AWAY, connectionState: 'StandAlone' } }), held, { ...facts, hasFirewall: false })).toBeUndefined()
+})
+
+test('behind a firewall, the disconnect waits until a handshake from before the last loss would show', () => {
+  const memory = new Map([...memoryAt(1_000), ...remembered(['a1'], { lostAtMs: 0 })])
+  const commandAt = (nowMs: number) => planHold(cutOff(), heldPeers(facts), { memory, hasFirewall: true, nowMs })?.command.kind
+  expect([commandAt(999 + HOLD_SETTLE_MS), commandAt(1_000 + HOLD_SETTLE_MS)]).toEqual([undefined, 'disconnect-force'])
 })
 
 test('a writer with a disk also reconnects first, and an incomplete replica does not keep it out', () => {

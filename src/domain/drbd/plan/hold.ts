@@ -10,7 +10,7 @@ import type { StorageEntry } from '../../../consensus/wire/storage-report.ts'
 import type { ShownResource } from '../adapter/show.ts'
 import type { NextStep } from '../commands.ts'
 import { type Connection, hasDisk, isConnectedUpToDate, isDiskless, isDisklessPeer, type Resource } from '../model.ts'
-import { MAX_HOLD_MS, REPORT_AGE_MS } from '../times.ts'
+import { HOLD_SETTLE_MS, MAX_HOLD_MS, REPORT_AGE_MS } from '../times.ts'
 import { isFreezing } from '../volume/freeze-mode.ts'
 import type { ReplicaMemory } from '../volume/memory.ts'
 import { isWriting } from '../volume/old-generation.ts'
@@ -93,12 +93,21 @@ export function unreadyReplicas(
 
 const namesOf = (connections: readonly Connection[]): ReadonlySet<string> => new Set(connections.map(({ peer }) => peer))
 
-/** The firewall holds all volumes at once (../runtime/host.ts). The disconnect holds where there is no firewall. */
-export function planHold({ name, connections }: Resource, held: ReadonlySet<string>): Extract<NextStep, { kind: 'run' }> | undefined {
+/**
+ * The firewall holds all volumes at once (../runtime/host.ts). The disconnect holds where there is no firewall. Elsewhere it waits, because
+ * it could end a handshake that has just completed. That erases the marks, and can leave both replicas suspect.
+ */
+export function planHold(
+  { name, connections }: Resource,
+  held: ReadonlySet<string>,
+  { memory, hasFirewall, nowMs }: Pick<HoldFacts, 'memory' | 'nowMs'> & { readonly hasFirewall: boolean },
+): Extract<NextStep, { kind: 'run' }> | undefined {
   const open = connections.find(
     ({ peer, connectionState }) => held.has(peer) && connectionState !== 'StandAlone' && connectionState !== 'Disconnecting',
   )
-  if (open === undefined) return undefined
+  const isJustLost = ({ peer, connectionState }: Connection): boolean =>
+    connectionState !== 'Connected' && memory?.has(peer) === true && nowMs - (memory.get(peer)?.lostAtMs ?? nowMs) < HOLD_SETTLE_MS
+  if (open === undefined || (hasFirewall && connections.some(isJustLost))) return undefined
   const { peer, peerNodeId } = open
   return {
     kind: 'run',

@@ -25,7 +25,7 @@ import { leavingNodes } from '../site/reports.ts'
 import { connectionView, holdOf, mayRetry, repairView, type PlanFacts, reportOn, survivorView } from './views.ts'
 
 export function nextStep(facts: PlanFacts, snapshot: KnownDrbd, resource: Resource): NextStep {
-  const { state, stalls, refusals, copies, nowMs } = facts
+  const { state, saved, stalls, refusals, copies, hasFirewall, nowMs } = facts
   const { membership } = state.durable
   if (state.process.broken) return { kind: 'wait', reason: 'this agent has an internal error and must be restarted' }
   if (!membership || !isReliable(state)) return { kind: 'wait', reason: 'the current membership is not saved yet' }
@@ -46,10 +46,10 @@ export function nextStep(facts: PlanFacts, snapshot: KnownDrbd, resource: Resour
   const mayConnect = (connection: Connection): boolean => mayRetry(facts, membership, resource, connection)
   const repair =
     reads ??
-    planHold(resource, holdOf(facts, membership, resource)) ??
+    planHold(resource, holdOf(facts, membership, resource), { memory: saved.memory, hasFirewall, nowMs }) ??
     planReconnect(resource, stalls, nowMs) ??
     (copies && planRetry(resource, refusals, mayConnect, nowMs)) ??
-    planPause(view, copies && facts.saved.suspicion?.kind) ??
+    planPause(view, copies && saved.suspicion?.kind) ??
     (copies && planCopy(view)) ??
     planBitmapUuid(resource, facts.dueBitmapUuid())
   return repair ? { ...repair, isFree: isFree(step) } : step

@@ -66,6 +66,8 @@ export interface PlanFacts {
   readonly ordered: ReadonlySet<string>
   /** This agent has killed the volume's pods, and their writes still wait (frozen-writers.ts). */
   readonly isKilled: boolean
+  /** The firewall is known to keep DRBD's connections out. */
+  readonly hasFirewall: boolean
   /** Whether the last command for a resource failed. */
   readonly hasFailed: boolean
   /** When the present membership was learned. */

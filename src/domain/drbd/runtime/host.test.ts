@@ -11,8 +11,9 @@ import { recordedStatus } from '../../../../test/support/survivor-views.ts'
 import type { KnownDrbd } from '../adapter/drbdsetup.ts'
 import type { PlanFacts } from '../plan/views.ts'
 import { CommandRunner } from '../adapter/execute.ts'
+import { Firewall } from '../adapter/firewall.ts'
 import { Namespaces } from '../adapter/namespaces.ts'
-import { DrbdHost } from './host.ts'
+import { DrbdHost, hasFirewall } from './host.ts'
 
 const resource = recordedStatus('tie-breaker-1-healthy')
 const snapshot = snapshotOf(resource)
@@ -99,4 +100,18 @@ test('reports a namespace that it cannot find, and a firewall that does not work
   const host = new DrbdHost({ drbd, stateDirectory: '/nonexistent', isDryRun: false })
   review(host, snapshot, planFactsOf(first, keptAfter(resource)))
   await until(() => expect(host.facts()).toEqual({ network: 'unreachable', firewallProblem: 'false exited with 1: ' }))
+})
+
+test('a hold relies on the firewall only if that works, and DRBD is not in a pod network', () => {
+  expect([{ network: 'host' }, { network: 'pod' }, { firewallProblem: 'drbd.nft is off' }].map(hasFirewall)).toEqual([true, false, false])
+})
+
+test('paths that change while nft runs are applied as soon as it ends', async () => {
+  const folder = mkdtempSync(join(tmpdir(), 'roomfence-host-'))
+  onTestFinished(() => rmSync(folder, { recursive: true }))
+  writeFileSync(join(folder, 'nft'), `#!/bin/sh\necho "$@" >'${folder}/rules'\n`, { mode: 0o755 })
+  const firewall = new Firewall(join(folder, 'nft'), undefined)
+  firewall.block([], 0)
+  firewall.block(snapshot.shown[0].connections[0].paths, 0)
+  await until(() => expect(readFileSync(join(folder, 'rules'), 'utf8')).toContain('192.0.2.10'))
 })

@@ -31,6 +31,7 @@ import { unreadyReplicas } from '../plan/hold.ts'
 import { type PlanFacts, reportOn, verdictOf } from '../plan/views.ts'
 import { readAtMsOf } from '../adapter/snapshot.ts'
 import { takeTurnToCopy, takeTurnToReconnect } from './copy-turns.ts'
+import { type DrbdHost, hasFirewall } from './host.ts'
 import type { PeerReports } from './peer-reports.ts'
 import type { PodVolumes } from './pod-volumes.ts'
 import { reviewRepair } from './repair-review.ts'
@@ -43,6 +44,7 @@ export interface VolumeReviewOptions extends Pick<Env, 'nowMs' | 'state'> {
   readonly isRepairOn: boolean
   readonly volumes: Volumes
   readonly peers: PeerReports
+  readonly host: Pick<DrbdHost, 'facts'>
   /** A recent reading, if there is one. */
   readonly known: () => KnownDrbd | undefined
   /** Whether a pod on this node has a volume of this DRBD resource. */
@@ -219,7 +221,7 @@ export class VolumeReview {
   }
 
   planFacts(volume: UpVolume): PlanFacts {
-    const { state, staleReads, volumes, peers, known, hasPod, nowMs } = this.#options
+    const { state, staleReads, volumes, peers, known, hasPod, host, nowMs } = this.#options
     // A plan must not rebuild the whole report after each command.
     const ask = <T>(question: (facts: StorageFacts, resource: string) => T, otherwise: T): T => {
       const [snapshot, membership] = [known(), this.#membership()]
@@ -250,6 +252,7 @@ export class VolumeReview {
       tried: volume.tried(nowMs()),
       ordered: volume.ordered,
       isKilled: volume.kill === 'done',
+      hasFirewall: hasFirewall(host.facts()),
       hasFailed: volume.failure !== undefined,
     }
   }
