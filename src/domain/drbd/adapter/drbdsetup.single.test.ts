@@ -49,6 +49,19 @@ test('a command that changes an option is answered with the new option', async (
   expect(calls().map((call) => call.split(' ', 2).join(' '))).toEqual([`net-options ${name}`, `status ${name}`, `show ${name}`])
 })
 
+test('each reading shows whether an adjust has turned reads from a suspect replica on again', async () => {
+  const { folder, drbd, calls, name } = await start({ count: 32 })
+  const file = join(folder, 'show', name)
+  const readsAfter = async (isOn: boolean, read: () => Promise<unknown>) => {
+    writeFileSync(file, readFileSync(file, 'utf8').replace(/(?<="allow-remote-read": )\w+/, String(isOn)))
+    await read()
+    return named((drbd.snapshot() as KnownDrbd).shown, name)?.connections[0]?.allowRemoteRead
+  }
+  expect(await readsAfter(false, () => drbd.execute({ kind: 'get-gi', resource: name, peer: 'b1', peerNodeId: 1, volume: 0 }))).toBe(false)
+  expect(await readsAfter(true, () => drbd.refresh())).toBe(true)
+  expect(calls().at(-1)).toBe(`show ${name} --json --show-defaults`)
+})
+
 test('the expected effect of a command needs no reading of the options, and any other change does', async () => {
   const { volumes, drbd, calls, name, other } = await start()
   const shows = () => calls().filter((call) => call.startsWith('show'))

@@ -267,10 +267,13 @@ export class LocalDrbd implements Drbd {
     return { kind: 'known', readAtMs, resources, ...(await this.#readOptions(before)) }
   }
 
-  /** A change of state may come from `drbdadm adjust`, which also sets options. The expected effect of a command is no sign of that. */
+  /**
+   * A change of state may come from `drbdadm adjust`, which also sets options. The expected effect of a command is no sign of that. An
+   * adjust also lets a writer read a suspect replica again, without any change of state.
+   */
   #needsOptions(wanted: Wanted, before: KnownDrbd, resource: Resource): boolean {
     const known = named(before.resources, resource.name)
-    if (known === undefined || wanted.options.has(resource.name)) return true
+    if (known === undefined || wanted.options.has(resource.name) || hasUnreadPeer(named(before.shown, resource.name))) return true
     return !isSameSetting(resource, known) && !isSameSetting(resource, expectedAfter(this.#commands.get(resource.name), known, resource))
   }
 
@@ -338,6 +341,9 @@ function confirmedAt(nowMs: number, snapshot: DrbdSnapshot, readEveryMs: number)
   )
   return isRecent && isHealthy ? { ...snapshot, readAtMs: nowMs } : undefined
 }
+
+const hasUnreadPeer = (shown: ShownResource | undefined): boolean =>
+  shown?.connections.some(({ allowRemoteRead }) => allowRemoteRead === false) === true
 
 /** Replaces some entries of a list. Returns the list itself if they are equal. */
 const replacing = <T extends { readonly name: string }>(list: readonly T[], entries: readonly T[]): readonly T[] =>
