@@ -19,6 +19,12 @@ async function planNow({ client, roomLabel }: MigrationRun, members: readonly Me
   return { site, ...planHomecoming({ site, fences, members }) }
 }
 
+/** If every node is back, only virt-handler is awaited. */
+const hintFor = (members: readonly MemberStatus[]): string =>
+  members.some((member) => whyNotBack(member) !== undefined)
+    ? 'kubectl roomfence status shows why'
+    : 'kubectl get pods -A -l kubevirt.io=virt-handler -o wide shows why'
+
 async function planWhenBack(run: MigrationRun, readMembers: ReadMembers) {
   let shown = ''
   for (;;) {
@@ -26,7 +32,7 @@ async function planWhenBack(run: MigrationRun, readMembers: ReadMembers) {
     const plan = await planNow(run, members)
     if (plan.awaited.length === 0 || performance.now() >= run.untilMs) return { members, ...plan }
     const text = plan.awaited.join('; ')
-    if (text !== shown) run.print(`waiting: ${text} (kubectl roomfence status shows why)`)
+    if (text !== shown) run.print(`waiting: ${text} (${hintFor(members)})`)
     shown = text
     await sleep(SLOWER * run.lookEveryMs)
   }
