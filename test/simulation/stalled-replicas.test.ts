@@ -2,6 +2,7 @@
 import { describe, expect, test } from 'vitest'
 import { rebootAnswer } from '../../src/report/conditions/reboot.ts'
 import { localMs } from '../../src/testbed/sim/node/process.ts'
+import { copyAnew } from '../../src/testbed/sim/world/mesh-changes.ts'
 import { loseEnd } from '../../src/testbed/sim/world/mesh-kernel.ts'
 import { closeMesh, endTo, hasGap, type Mesh, type MeshEnd, type MeshSide, meshSideOn, signalOn } from '../../src/testbed/sim/world/mesh.ts'
 import type { SimNode } from '../../src/testbed/sim/world/world.ts'
@@ -94,6 +95,30 @@ describe('a replica that DRBD leaves Outdated, although it reaches the diskless 
     closeMesh(mesh, writer.node)
     await site.wait(30_000)
     expect([site.world.counts.get('drbd copy-all'), hasGap(side)]).toEqual([1, false])
+  })
+})
+
+describe('a running resync', () => {
+  async function resyncUntil(endsAtMs: number) {
+    const site = await siteWithVmOn('a2')
+    const [mesh, side, end] = endOf(site, 'b1', 'a1')
+    copyAnew(mesh, side.node, endsAtMs)
+    const after = (ms: number) => site.wait(ms).then(() => ({ reconnects: end.losses, alarms: alarmsOf(site) }))
+    return { site, side, after }
+  }
+
+  test('that copies nothing gets a reconnect, and then an alarm until it makes progress', async () => {
+    const { site, side, after } = await resyncUntil(Infinity)
+    expect(await after(100_000)).toEqual({ reconnects: 1, alarms: [] })
+    expect(await after(110_000)).toEqual({ reconnects: 2, alarms: ['resync-stuck'] })
+    side.syncedAtMs = site.world.timeline.nowMs + 600_000
+    expect(await after(25_000)).toEqual({ reconnects: 2, alarms: [] })
+    expect(site.harm([])).toMatchObject({ violations: [], down: 0 })
+  })
+
+  test('that is only slow gets neither', async () => {
+    const { after } = await resyncUntil(3_600_000)
+    expect(await after(210_000)).toEqual({ reconnects: 0, alarms: [] })
   })
 })
 

@@ -180,15 +180,15 @@ export function planReads(view: RepairView, isAboutToThaw: boolean): Run | undef
 /** A new handshake makes both ends agree on the resync. The agent connects again what it has disconnected (connections.ts). */
 export function planReconnect(resource: Resource, stalls: Stalls, nowMs: number): Run | undefined {
   // A Primary would freeze if it lost a connection that it has.
-  const isHarmless = ({ connectionState, peerRole }: Connection): boolean =>
-    connectionState === 'Connecting' || (resource.role === 'Secondary' && peerRole === 'Secondary')
+  const isHarmless = ({ peer, connectionState, peerRole }: Connection): boolean =>
+    stalls.get(peer)?.kind === 'half-open' ? connectionState === 'Connecting' : resource.role === 'Secondary' && peerRole === 'Secondary'
   const stuck = resource.connections.find((one) => needsReconnect(stalls.get(one.peer), nowMs) && isHarmless(one))
   if (stuck === undefined) return undefined
   const { peer, peerNodeId } = stuck
   return {
     kind: 'run',
     command: { kind: 'disconnect-force', resource: resource.name, peer, peerNodeId },
-    why: stuck.connectionState === 'Connecting' ? `only ${peer} has completed the handshake` : `the resync with ${peer} does not begin`,
+    why: stuck.connectionState === 'Connecting' ? `only ${peer} has completed the handshake` : `the resync with ${peer} makes no progress`,
   }
 }
 

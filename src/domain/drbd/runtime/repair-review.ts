@@ -56,7 +56,8 @@ export function reviewRepair(volume: UpVolume, volumes: Volumes, facts: RepairFa
   const accusations = nextAccusations({ ...saved, accused: accusedInFull(known, unaccused, nowMs) }, reading)
   const suspects = suspectPeers(resource, accusations.accused, (peer) => reportOf(peer)?.ends)
   const suspicion = nextSuspicion(saved.suspicion, reading, (peer) => suspects.has(peer) || volume.suspects.has(peer))
-  const stalls = nextStalls(volume.stalls, reading)
+  const resync = nextProgress(volume.resync, resource, nowMs)
+  const stalls = nextStalls(volume.stalls, reading, resync)
   const source = resource.connections.find(({ peer }) => !suspects.has(peer) && reportOf(peer)?.ends.some(isCurrentReplica))
   const change = {
     ...accusations,
@@ -78,7 +79,7 @@ export function reviewRepair(volume: UpVolume, volumes: Volumes, facts: RepairFa
     mayReconnect: (peer) => !isInDoubt && facts.mayReconnect?.(peer) === true,
     isConfirmed: (peer) => isConfirmed(saved.memory?.get(peer)),
   })
-  Object.assign(volume, { suspects, overruled, stalls, previous: resource, resync: nextProgress(volume.resync, resource, nowMs) })
+  Object.assign(volume, { suspects, overruled, stalls, previous: resource, resync })
   const priority = suspects.size === 0 ? undefined : writerPriority(volume, facts)
   if (priority !== volume.priority) volumes.outdate(Object.assign(volume, { priority }))
   volume.unanswered = nextUnanswered(volume.unanswered, resource, nowMs)

@@ -70,11 +70,11 @@ export function alarmsOf({ resource, saved, suspects, unready, stalls, refusals 
         peer,
         `DRBD has closed the connection of ${name} to ${peer}, and it stays down: find the cause in the kernel's log (docs/drbd-repairs.md#a-refused-connection)`,
       )
-    if (isStuckForGood(stalls?.get(peer), facts.nowMs))
+    if (connectionState === 'Connected' && isStuckForGood(stalls?.get(peer), facts.nowMs))
       raise(
         'resync-stuck',
         peer,
-        `the replicas of ${name} here and on ${peer} are not in sync, and DRBD begins no resync: stop or move its workload, so that the agent can reconnect them (${RUNBOOK})`,
+        `the replicas of ${name} here and on ${peer} are not in sync, and no resync makes progress: stop or move its workload, so that the agent can reconnect them (${RUNBOOK})`,
       )
   }
   for (const peer of accused)

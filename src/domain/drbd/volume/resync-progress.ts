@@ -3,9 +3,13 @@ import { markedKib, type Resource } from '../model.ts'
 
 export interface ResyncProgress {
   readonly source: string
+  /** Of the connection to the source. */
+  readonly losses: number | undefined
   readonly leftKib: number
   readonly kibPerSecond?: number
   readonly atMs: number
+  /** The last sample that showed progress or a pause. */
+  readonly movedAtMs: number
 }
 
 /** Each change is reported to every peer. */
@@ -13,12 +17,15 @@ const SAMPLE_EVERY_MS = 10_000
 
 /** Returns `before` itself between two samples. */
 export function nextProgress(before: ResyncProgress | undefined, { connections }: Resource, nowMs: number): ResyncProgress | undefined {
-  const from = (state: string) => connections.find(({ volumes }) => volumes.some(({ replicationState }) => replicationState === state))
-  const connection = from('SyncTarget') ?? from('PausedSyncT')
+  const from = (state: string) => connections.filter(({ volumes }) => volumes.some(({ replicationState }) => replicationState === state))
+  // Beside a resync from one replica, DRBD runs an empty one from each other.
+  const [running] = from('SyncTarget').toSorted((a, b) => markedKib(b) - markedKib(a))
+  const connection = running ?? from('PausedSyncT')[0]
   if (connection === undefined) return undefined
-  const sample = { source: connection.peer, leftKib: markedKib(connection), atMs: nowMs }
-  if (before?.source !== sample.source) return sample
+  const sample = { source: connection.peer, losses: connection.losses, leftKib: markedKib(connection), atMs: nowMs, movedAtMs: nowMs }
+  if (before?.source !== sample.source || before.losses !== sample.losses) return sample
   if (nowMs - before.atMs < SAMPLE_EVERY_MS) return before
+  if (running && sample.leftKib === before.leftKib) return { ...sample, movedAtMs: before.movedAtMs }
   const kibPerSecond = Math.round((1_000 * (before.leftKib - sample.leftKib)) / (nowMs - before.atMs))
   return kibPerSecond > 0 ? { ...sample, kibPerSecond } : sample
 }

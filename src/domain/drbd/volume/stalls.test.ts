@@ -52,6 +52,12 @@ test('a replica that is stuck again gets twice the time, and raises an alarm', (
   expect([isStuckForGood(after([stuck, 0]).get('b1'), 10_000), isStuckForGood(stalls.get('b1'), 21_000)]).toEqual([false, true])
 })
 
+test('a reconnect that no review saw also doubles the time', () => {
+  const again = withB1({ replicationState: 'WFBitMapT', losses: 1 }, { disk: 'Outdated' })
+  const stalls = after([stuck, 0], [again, 10_000])
+  expect([reconnects(again, 29_999, stalls), reconnects(again, 30_000, stalls)]).toEqual([false, true])
+})
+
 test('lasting marks show a difference, which a reconnect does not end and a copy does', () => {
   const differs = (before: boolean, resource: Resource, nowMs: number, isRepaired = false) =>
     nextDiffering(

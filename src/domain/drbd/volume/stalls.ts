@@ -9,7 +9,8 @@ import {
   markedKib,
   type Resource,
 } from '../model.ts'
-import { STALLED_AFTER_MS } from '../times.ts'
+import { IDLE_RESYNC_MS, STALLED_AFTER_MS } from '../times.ts'
+import type { ResyncProgress } from './resync-progress.ts'
 import { endTo, isNew, type RepairReading } from './suspicion.ts'
 
 /** One connection that is not in sync. None of this is saved. */
@@ -18,12 +19,14 @@ export interface Stall {
    * - `stuck`: a new handshake ends it.
    * - `half-open`: only the peer is connected. A new handshake ends that too.
    * - `marked`: both are UpToDate, but blocks are marked. A handshake would erase the marks, and leave the difference.
-   * - `retrying`: it was stuck, and has not been in sync since.
+   * - `retrying`: it was stuck, and has made no progress since.
    */
   readonly kind: 'stuck' | 'half-open' | 'marked' | 'retrying'
   readonly sinceMs: number
   /** How long it was stuck before the last reconnect. */
   readonly waitedMs: number
+  /** A reconnect can fit between two reviews. */
+  readonly losses: number | undefined
 }
 
 export type Stalls = ReadonlyMap<string, Stall>
@@ -37,21 +40,23 @@ type StallReading = Pick<RepairReading, 'resource' | 'self' | 'reportOf' | 'nowM
 const isHalfOpen = ({ peer, connectionState }: Connection, { self, reportOf }: StallReading): boolean =>
   connectionState === 'Connecting' && endTo(reportOf(peer), self)?.isConnected === true
 
-function isStuck(resource: Resource, connection: Connection): boolean {
+function isStuck(resource: Resource, connection: Connection, resync: ResyncProgress | undefined): boolean {
   if (connection.connectionState !== 'Connected' || isDisklessPeer(connection)) return false
   if (isIn(connection, 'WFBitMapT', 'WFBitMapS')) return true
   const connected = resource.connections.filter(({ connectionState }) => connectionState === 'Connected')
-  // A resync with a third replica, or a paused one, is progress.
-  if (!connected.every(({ volumes }) => volumes.every(({ replicationState }) => replicationState === 'Established'))) return false
   // A replica that cannot reach the writer stays incomplete after any resync, and a disk stays Consistent while a peer is away.
   const reachesWriter = isAllConnected(resource) || connected.some(({ peerRole }) => peerRole === 'Primary')
+  if (resync?.source === connection.peer) return reachesWriter && resync.atMs - resync.movedAtMs >= IDLE_RESYNC_MS
+  // A resync with a third replica, or a paused one, is progress.
+  if (!connected.every(({ volumes }) => volumes.every(({ replicationState }) => replicationState === 'Established'))) return false
   if (hasDisk(resource, 'Inconsistent')) return reachesWriter && isConnectedUpToDate(connection)
   const isLeftIncomplete =
     hasDisk(connection, 'Inconsistent') && connection.volumes.every(({ resyncSuspended }) => resyncSuspended === 'no')
   return hasDisk(resource, 'UpToDate') && (hasDisk(connection, 'Consistent') || isLeftIncomplete) && isAllConnected(resource)
 }
 
-export function nextStalls(before: Stalls, reading: StallReading): Stalls {
+/** @param resync the one to this replica */
+export function nextStalls(before: Stalls, reading: StallReading, resync?: ResyncProgress): Stalls {
   const { resource, nowMs } = reading
   const stalls = new Map<string, Stall>()
   for (const connection of resource.connections) {
@@ -60,12 +65,13 @@ export function nextStalls(before: Stalls, reading: StallReading): Stalls {
     const isMarked = isInSync && isIn(connection, 'Established') && markedKib(connection) > 0
     const hasProgress = isInSync || isIn(connection, 'SyncSource', 'SyncTarget', 'PausedSyncS', 'PausedSyncT')
     const wasStuck = known?.kind === 'half-open' ? known.waitedMs > 0 : known !== undefined && known.kind !== 'marked'
-    const isRetrying = wasStuck && !(hasProgress && !hasDisk(resource, 'Inconsistent'))
+    const isRetrying = wasStuck && !(hasProgress && (!hasDisk(resource, 'Inconsistent') || resync?.kibPerSecond !== undefined))
     const otherwise = isHalfOpen(connection, reading) ? 'half-open' : isMarked ? 'marked' : isRetrying ? 'retrying' : undefined
-    const kind = isStuck(resource, connection) ? 'stuck' : otherwise
+    const kind = isStuck(resource, connection, resync) ? 'stuck' : otherwise
     if (kind === undefined) continue
     const waitedMs = known?.kind === 'stuck' ? nowMs - known.sinceMs : (known?.waitedMs ?? 0)
-    stalls.set(connection.peer, kind === known?.kind ? known : { kind, sinceMs: nowMs, waitedMs })
+    const { peer, losses } = connection
+    stalls.set(peer, kind === known?.kind && losses === known.losses ? known : { kind, sinceMs: nowMs, waitedMs, losses })
   }
   return stalls.size === 0 && before.size === 0 ? before : stalls
 }
@@ -76,9 +82,12 @@ export function needsReconnect(stall: Stall | undefined, nowMs: number): boolean
   return stall?.kind === 'stuck' && nowMs - stall.sinceMs >= Math.max(STALLED_AFTER_MS, 2 * stall.waitedMs)
 }
 
-/** It is stuck again after a reconnect, or no reconnect was possible. */
-export const isStuckForGood = (stall: Stall | undefined, nowMs: number): boolean =>
-  stall?.kind === 'stuck' && nowMs - stall.sinceMs >= (stall.waitedMs >= STALLED_AFTER_MS ? 1 : 3) * STALLED_AFTER_MS
+/** It is stuck again after a reconnect, or no reconnect was possible. Further reconnects do not end that. */
+export function isStuckForGood(stall: Stall | undefined, nowMs: number): boolean {
+  if (stall?.kind !== 'stuck' && stall?.kind !== 'retrying') return false
+  const stuckMs = stall.kind === 'stuck' ? nowMs - stall.sinceMs : 0
+  return stall.waitedMs >= 2 * STALLED_AFTER_MS || stuckMs >= (stall.waitedMs >= STALLED_AFTER_MS ? 1 : 3) * STALLED_AFTER_MS
+}
 
 const hasLastingMarks = (stall: Stall | undefined, nowMs: number): boolean =>
   stall?.kind === 'marked' && nowMs - stall.sinceMs >= STALLED_AFTER_MS

@@ -22,6 +22,8 @@ const SHOW_EVERY_MS = 2_000
 
 /** A simulated VM writes the same few blocks again and again. */
 const MAX_MARKED_BLOCKS = 50
+/** A resync shows its progress in coarse steps, because each changed reading costs a review. */
+const RESYNC_STEP_MS = 30_000
 
 const lossesAtConnectOf = ({ losses, connection }: MeshEnd): number => losses - (connection === 'Connected' ? 0 : 1)
 
@@ -126,6 +128,9 @@ function connectionOf(world: World, mesh: Mesh, side: MeshSide, end: MeshEnd, ea
   const whenAway = !isKnownBehind ? 'DUnknown' : end.isPeerIncomplete ? 'Inconsistent' : 'Outdated'
   const lossesAtConnect = lossesAtConnectOf(end)
   const peerDiskState = !seen ? whenAway : end.isSkipped && !isPeerClient ? 'Outdated' : end.isStranded ? 'Consistent' : seen.disk
+  const replicationState = replicationOf(side, seen, end.isPaused === true || (seen && endTo(seen, side.node))?.isPaused === true)
+  const leftMs = replicationState === 'SyncTarget' ? Math.max(0, side.syncedAtMs - world.timeline.nowMs) : 0
+  const marks = Math.min(end.marks, MAX_MARKED_BLOCKS) + Math.min(Math.floor(leftMs / RESYNC_STEP_MS), 2 ** 20)
   return {
     peer: nameOf(world, end.peer),
     peerNodeId: end.peer,
@@ -138,11 +143,11 @@ function connectionOf(world: World, mesh: Mesh, side: MeshSide, end: MeshEnd, ea
     volumes: [
       {
         volume: 0,
-        replicationState: replicationOf(side, seen, end.isPaused === true || (seen && endTo(seen, side.node))?.isPaused === true),
+        replicationState,
         peerDiskState,
         isPeerClient,
         resyncSuspended: end.isPaused === true ? 'user' : 'no',
-        outOfSyncKib: side.disk === 'Diskless' ? 0 : 4 * Math.min(end.marks, MAX_MARKED_BLOCKS),
+        outOfSyncKib: side.disk === 'Diskless' ? 0 : 4 * marks,
       },
     ],
   }
