@@ -47,6 +47,7 @@ describe('a replica becomes suspect', () => {
       undefined,
       undefined,
     ])
+    expect([back({ peerDiskState: 'Consistent' }), back({ peerDiskState: 'Outdated' })]).toEqual(['full', undefined])
   })
 
   test('if it is Outdated although it reaches the writer, and no resync begins', () => {

@@ -144,7 +144,9 @@ function unsharedWrites(reading: RepairReading, isSuspect: (peer: string) => boo
     const before = connectionTo(previous, now.peer)
     const isIdle = now.volumes.every(({ replicationState }) => replicationState === 'Established') && before?.resyncs === now.resyncs
     const hadMarks = before !== undefined && before.connectionState !== 'Connected' && markedKib(before) > 0
-    return !isFenced(now.peer) && !isSuspect(now.peer) && hadMarks && isIdle && isConnectedUpToDate(now)
+    // A survivor that has rebooted is still Consistent.
+    const isWhole = hasDisk(now, 'UpToDate') || hasDisk(now, 'Consistent')
+    return !isFenced(now.peer) && !isSuspect(now.peer) && hadMarks && isIdle && isWhole
   })
   return met && (markedKib(met) > 0 ? 'marks' : 'full')
 }
