@@ -135,6 +135,15 @@ describe('the diskless writer', () => {
     expect(reads({ ...frozen, suspended: { ...frozen.suspended, noData: true } }, { ...isOff, reportOf })).toBeUndefined()
   })
 
+  test('does not count on a silent replica that it has continued without', () => {
+    const readsAfter = (mirrors: readonly string[]) => reads(writer(AWAY, true), { ...isOff, mirrors })
+    expect([readsAfter(['a1', 'b1']), readsAfter(['b1'])]).toEqual([undefined, 'reads-on'])
+  })
+
+  test('does not read it again because the options could not be read', () => {
+    expect(reads(writer(), { ...isOff, shown: undefined })).toBeUndefined()
+  })
+
   test('reads it again before it runs without any other replica', () => {
     const frozen = writer(AWAY, true)
     expect([reads(frozen, isOff), reads(frozen, isOff, true), reads(writer(AWAY), isOff)]).toEqual([undefined, 'reads-on', 'reads-on'])

@@ -40,6 +40,8 @@ export interface RepairView {
   readonly unread: ReadonlySet<string>
   /** Peers with which this agent has paused resyncs. */
   readonly paused: ReadonlySet<string>
+  /** On a diskless writer: the replicas that it last wrote to. */
+  readonly mirrors?: readonly string[] | undefined
   /** See `lateReplicas`. */
   readonly late: ReadonlySet<string>
 }
@@ -139,8 +141,9 @@ function isSuspectPeer({ suspects, unread, late, reportOf }: RepairView, peer: s
 /** A diskless writer must not read from a suspect replica, unless that is its last one. */
 function mayStopReading(view: RepairView): boolean {
   const { resource, shown, unread } = view
+  // Options that could not be read do not turn reads on.
   const isReadable = (one: Connection): boolean =>
-    !isSuspectPeer(view, one.peer) && !unread.has(one.peer) && isConnectedUpToDate(one) && canStopReads(shown, one)
+    !isSuspectPeer(view, one.peer) && !unread.has(one.peer) && isConnectedUpToDate(one) && (!shown || canStopReads(shown, one))
   return resource.role === 'Primary' && isDiskless(resource) && resource.connections.some(isReadable)
 }
 
@@ -150,11 +153,14 @@ function mayStopReading(view: RepairView): boolean {
  */
 function expectsReadable(view: RepairView): boolean {
   const { connections, suspended } = view.resource
-  const isUsable = (end: StorageEntry | undefined): boolean => {
-    if (end === undefined || end.isOwnUpToDate) return true
+  const isUsable = ({ peer }: Connection): boolean => {
+    const [end] = view.reportOf(peer) ?? []
+    // DRBD does not wait for a replica that the writer has continued without.
+    if (end === undefined) return view.mirrors?.includes(peer) !== false
+    if (end.isOwnUpToDate) return true
     return end.repair?.isIncomplete !== true && end.isDetached !== true && (end.repair?.isUnready === true || suspended.noData)
   }
-  return connections.some((one) => !isDisklessPeer(one) && !isSuspectPeer(view, one.peer) && isUsable(view.reportOf(one.peer)?.[0]))
+  return connections.some((one) => !isDisklessPeer(one) && !isSuspectPeer(view, one.peer) && isUsable(one))
 }
 
 /** It precedes every other step, so the writer can read its last replica before it is thawed. */

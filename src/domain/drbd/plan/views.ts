@@ -170,6 +170,7 @@ export function repairView(facts: PlanFacts, membership: Membership, resource: R
     awaitsWriter,
     unread: saved.unread ?? NOBODY,
     paused: saved.paused ?? NOBODY,
+    mirrors: saved.mirrors?.peers,
     late: lateReplicas(saved, resource, (peer) => timedReportOn(facts, membership, resource.name, peer)),
   }
 }
