@@ -109,16 +109,16 @@ describe('a running resync', () => {
 
   test('that copies nothing gets a reconnect, and then an alarm until it makes progress', async () => {
     const { site, side, after } = await resyncUntil(Infinity)
-    expect(await after(100_000)).toEqual({ reconnects: 1, alarms: [] })
-    expect(await after(110_000)).toEqual({ reconnects: 2, alarms: ['resync-stuck'] })
-    side.syncedAtMs = site.world.timeline.nowMs + 600_000
+    expect(await after(640_000)).toEqual({ reconnects: 1, alarms: [] })
+    expect(await after(660_000)).toEqual({ reconnects: 2, alarms: ['resync-stuck'] })
+    side.syncedAtMs = site.world.timeline.nowMs + 3_600_000
     expect(await after(25_000)).toEqual({ reconnects: 2, alarms: [] })
     expect(site.harm([])).toMatchObject({ violations: [], down: 0 })
   })
 
   test('that is only slow gets neither', async () => {
     const { after } = await resyncUntil(3_600_000)
-    expect(await after(210_000)).toEqual({ reconnects: 0, alarms: [] })
+    expect(await after(640_000)).toEqual({ reconnects: 0, alarms: [] })
   })
 })
 

@@ -80,8 +80,8 @@ export const COPY_RETRY_MS = 10_000
 export const COPY_TURN_MS = 5_000
 /** Two replicas that are not in sync and make no progress for this long are stalled. More than an exchange of bitmaps; a writer may be frozen meanwhile. */
 export const STALLED_AFTER_MS = 10_000
-/** A running resync that has copied nothing for this long makes no progress. More than a busy disk starves it; the volume lacks a replica meanwhile. */
-export const IDLE_RESYNC_MS = 60_000
+/** A running resync that has copied nothing for this long makes no progress. More than DRBD's least rate needs for 128 MiB of empty blocks, which count at once; a replica is missing meanwhile. */
+export const IDLE_RESYNC_MS = 600_000
 
 // Reviews.
 

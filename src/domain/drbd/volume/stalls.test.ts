@@ -52,6 +52,16 @@ test('a replica that is stuck again gets twice the time, and raises an alarm', (
   expect([isStuckForGood(after([stuck, 0]).get('b1'), 10_000), isStuckForGood(stalls.get('b1'), 21_000)]).toEqual([false, true])
 })
 
+test('the alarm lasts across further reconnects, and ends if either end loses its disk', () => {
+  const lasts = (then: Resource) => isStuckForGood(after([stuck, 0], [then, 20_000]).get('b1'), 20_000)
+  const readings = [
+    withB1(AWAY, { disk: 'Outdated' }),
+    withB1({ peerDiskState: 'Diskless' }),
+    withB1({ peerDiskState: 'Outdated' }, { disk: 'Diskless' }),
+  ]
+  expect(readings.map(lasts)).toEqual([true, false, false])
+})
+
 test('a reconnect that no review saw also doubles the time', () => {
   const again = withB1({ replicationState: 'WFBitMapT', losses: 1 }, { disk: 'Outdated' })
   const stalls = after([stuck, 0], [again, 10_000])

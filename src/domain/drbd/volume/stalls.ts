@@ -65,7 +65,9 @@ export function nextStalls(before: Stalls, reading: StallReading, resync?: Resyn
     const isMarked = isInSync && isIn(connection, 'Established') && markedKib(connection) > 0
     const hasProgress = isInSync || isIn(connection, 'SyncSource', 'SyncTarget', 'PausedSyncS', 'PausedSyncT')
     const wasStuck = known?.kind === 'half-open' ? known.waitedMs > 0 : known !== undefined && known.kind !== 'marked'
-    const isRetrying = wasStuck && !(hasProgress && (!hasDisk(resource, 'Inconsistent') || resync?.kibPerSecond !== undefined))
+    const hasBothDisks = ![resource, connection].some((end) => hasDisk(end, 'Diskless'))
+    const isRetrying =
+      wasStuck && hasBothDisks && !(hasProgress && (!hasDisk(resource, 'Inconsistent') || resync?.kibPerSecond !== undefined))
     const otherwise = isHalfOpen(connection, reading) ? 'half-open' : isMarked ? 'marked' : isRetrying ? 'retrying' : undefined
     const kind = isStuck(resource, connection, resync) ? 'stuck' : otherwise
     if (kind === undefined) continue

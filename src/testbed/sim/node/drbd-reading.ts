@@ -23,7 +23,7 @@ const SHOW_EVERY_MS = 2_000
 /** A simulated VM writes the same few blocks again and again. */
 const MAX_MARKED_BLOCKS = 50
 /** A resync shows its progress in coarse steps, because each changed reading costs a review. */
-const RESYNC_STEP_MS = 30_000
+const RESYNC_STEP_MS = 300_000
 
 const lossesAtConnectOf = ({ losses, connection }: MeshEnd): number => losses - (connection === 'Connected' ? 0 : 1)
 
