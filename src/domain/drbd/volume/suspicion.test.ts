@@ -50,6 +50,14 @@ describe('a replica becomes suspect', () => {
     expect([back({ peerDiskState: 'Consistent' }), back({ peerDiskState: 'Outdated' })]).toEqual(['full', undefined])
   })
 
+  test('if it meets a suspect survivor with such writes, unless no other survivor has a replica', () => {
+    const back = (ends: Readonly<Record<string, End>>) => {
+      const previous = volumeWith({ ...ends, a1: { ...AWAY, outOfSyncKib: 8 } })
+      return next(undefined, volumeWith({ ...ends, a1: {} }), { previous, isFenced: (node) => node === 'b1' }, ['a1'])
+    }
+    expect([back({ a2: AWAY }), back({})]).toEqual(['full', undefined])
+  })
+
   test('if it is Outdated although it reaches the writer, and no resync begins', () => {
     const outdated = (a1: End, a2: End) => next(undefined, volumeWith({ a1, a2 }, { disk: 'Outdated' }))
     expect([outdated({}, WRITER), outdated({ replicationState: 'WFBitMapT' }, WRITER), outdated(AWAY, WRITER)]).toEqual([

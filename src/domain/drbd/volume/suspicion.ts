@@ -135,18 +135,20 @@ function arising(reading: RepairReading, isSuspectPeer: (peer: string) => boolea
 
 /**
  * Writes that were in flight at a cut reached only the fenced side. If no survivor has written since, both are in one generation, so DRBD
- * resyncs nothing, and the replicas would differ for good. The repair of a suspect survivor removes the difference too.
+ * resyncs nothing, and the replicas would differ for good. If every survivor is suspect, their repair removes the difference too.
  */
 function unsharedWrites(reading: RepairReading, isSuspect: (peer: string) => boolean): Need | undefined {
   const { resource, previous, self, isFenced } = reading
   if (!isFenced(self) || previous === undefined || previous.resyncs !== resource.resyncs || !hasDisk(resource, 'UpToDate')) return undefined
+  const isSound = (one: Connection): boolean => !isDisklessPeer(one) && !isFenced(one.peer) && !isSuspect(one.peer)
+  if (!resource.connections.some(isSound)) return undefined
   const met = resource.connections.find((now) => {
     const before = connectionTo(previous, now.peer)
     const isIdle = now.volumes.every(({ replicationState }) => replicationState === 'Established') && before?.resyncs === now.resyncs
     const hadMarks = before !== undefined && before.connectionState !== 'Connected' && markedKib(before) > 0
     // A survivor that has rebooted is still Consistent.
     const isWhole = hasDisk(now, 'UpToDate') || hasDisk(now, 'Consistent')
-    return !isFenced(now.peer) && !isSuspect(now.peer) && hadMarks && isIdle && isWhole
+    return !isFenced(now.peer) && hadMarks && isIdle && isWhole
   })
   return met && (markedKib(met) > 0 ? 'marks' : 'full')
 }
