@@ -56,6 +56,19 @@ test.each([
   expect(site.harm([])).toMatchObject({ violations: [], down: 0 })
 })
 
+test.each([
+  ['a room cut with two replicas in the other room', ['a1', 'a2', 'b1'], ['b1', 'b2'], ['a1', 'a2'], 2_200],
+  ['a cut of only the writer', ['a1', 'b1'], ['b2'], ['a1', 'b1'], 4_000],
+])('%s leaves no replica suspect, and costs no copy', async (_, replicas, near, far, cutMs) => {
+  const site = await siteOf({ volumes: Array.from({ length: VMS }, () => ({ home: 'b2', replicas })) })
+  for (const from of near) for (const to of far) site.apply({ kind: 'cut', from, to, isOneWay: false })
+  await site.wait(cutMs)
+  site.apply({ kind: 'heal' })
+  await site.wait(20_000)
+  expect([new Set(site.world.volumes.map(risesOf)), countOf(site, 'drbd copy-all')]).toEqual([new Set([0]), 0])
+  expect(site.harm([])).toMatchObject({ violations: [], down: 0, killed: 0, copiedKib: 0 })
+})
+
 test('a restarted agent continues the hold', async () => {
   const site = await siteOf()
   cutStorage(site, 'a1', ['b1', 'b2'])

@@ -54,6 +54,8 @@ export const MAX_CONNECT_RETRY_MS = 60_000
 export const REFUSED_AFTER_MS = 30_000
 /** Time for the firewall to take effect, and for a handshake from before that to show. Below `detectMs`, so a failover finds the peer disconnected. */
 export const HOLD_SETTLE_MS = 2_000
+/** How long two connected replicas keep their writer out. More than a short cut and a report; a writer without an agent stays frozen this long. */
+export const MAX_WRITER_WAIT_MS = 10_000
 /** The longest hold. More than the outage of all switches that a site outlasts; the replicas stay apart for this long if the writer is gone. */
 export const MAX_HOLD_MS = 240_000
 

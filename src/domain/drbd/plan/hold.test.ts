@@ -5,8 +5,8 @@ import { AWAY, type End, volumeWith, WRITER } from '../../../../test/support/rep
 import { storageEntry } from '../../../../test/support/storage-entry.ts'
 import { remembered } from '../../../../test/support/survivor-views.ts'
 import type { StorageEntry } from '../../../consensus/wire/storage-report.ts'
-import { HOLD_SETTLE_MS, MAX_HOLD_MS } from '../times.ts'
-import { heldPeers, type HoldFacts, planHold, unreadyReplicas } from './hold.ts'
+import { HOLD_SETTLE_MS, MAX_HOLD_MS, MAX_WRITER_WAIT_MS } from '../times.ts'
+import { heldPeers, type HoldFacts, planHold, unreadyReplicas, waitingWriters } from './hold.ts'
 
 const cutOff = (own: Parameters<typeof volumeWith>[1] = {}, ends: Readonly<Record<string, End>> = {}) =>
   volumeWith({ a1: AWAY, a2: { ...WRITER, ...AWAY }, ...ends }, own)
@@ -19,13 +19,14 @@ const facts: HoldFacts = {
   isVoter: () => true,
   lastFence: 3,
   reportOf: () => undefined,
+  hasFirewall: false,
   nowMs: 1_000,
 }
 
 test.each(['UpToDate', 'Consistent'] as const)('a replica that is %s keeps the other replica disconnected', (disk) => {
   const held = heldPeers({ ...facts, resource: cutOff({ disk }) })
-  expect(planHold(cutOff(), held, { ...facts, hasFirewall: false })?.command).toMatchObject({ kind: 'disconnect-force', peer: 'a1' })
-  expect(planHold(cutOff({}, { a1: { ...AWAY, connectionState: 'StandAlone' } }), held, { ...facts, hasFirewall: false })).toBeUndefined()
+  expect(planHold(cutOff(), held, facts)?.command).toMatchObject({ kind: 'disconnect-force', peer: 'a1' })
+  expect(planHold(cutOff({}, { a1: { ...AWAY, connectionState: 'StandAlone' } }), held, facts)).toBeUndefined()
 })
 
 test('behind a firewall, the disconnect waits until a handshake from before the last loss would show', () => {
@@ -61,6 +62,58 @@ test.each<[string, Partial<HoldFacts>]>([
   ['the volume has no freeze mode', { shown: snapshotOf(cutOff(), 'a1', 'a2').shown[0] }],
 ])('nothing is held if %s', (_, change) => {
   expect(heldPeers({ ...facts, ...change }).size).toBe(0)
+})
+
+describe('a replica that is still connected to a1', () => {
+  const together = { ...facts, resource: cutOff({}, { a1: {} }), hasFirewall: true }
+  const keptOut = (change: Partial<HoldFacts>) => [waitingWriters, heldPeers].map((rule) => [...rule({ ...together, ...change })].join())
+  const heard = (isPrimary = true, receivedAtMs = 2_000) => ({
+    reportOf: () => ({ ends: [storageEntry('b1', { isPrimary })], receivedAtMs }),
+  })
+
+  test('keeps the writer out, and leaves a1 only once the writer has reported again', () => {
+    expect([keptOut({}), keptOut(heard(true, 900)), keptOut(heard())]).toEqual([
+      ['a2', ''],
+      ['a2', ''],
+      ['a2', 'a2,a1'],
+    ])
+  })
+
+  test('disconnects the writer first, so that it can connect it again at once', () => {
+    const firstOf = (a2: End) => {
+      const now = { ...together, ...heard(), resource: cutOff({}, { a1: {}, a2 }), nowMs: 5_000 }
+      return planHold(now.resource, heldPeers(now), now)?.command
+    }
+    const writers = [AWAY, { ...AWAY, connectionState: 'StandAlone' } as const].map((end) => ({ ...WRITER, ...end }))
+    expect(writers.map(firstOf)).toMatchObject([{ peer: 'a2' }, { peer: 'a1' }])
+  })
+
+  test('stays with a1 until that has confirmed this replica', () => {
+    const memory = new Map([...memoryAt(1_000), ...remembered(['a1'], { confirmation: 'unconfirmed' })])
+    expect(keptOut({ ...heard(), memory })).toEqual(['a2', 'a2'])
+  })
+
+  test('then admits the writer, and returns to a1 if the writer stops', () => {
+    expect([true, false].map((isPrimary) => keptOut({ ...heard(isPrimary), resource: cutOff() })[1])).toEqual(['a1', ''])
+    expect(keptOut({ ...heard(), resource: cutOff() })[0]).toBe('')
+  })
+
+  test.each<[string, Partial<HoldFacts>]>([
+    ['the writer has stopped', heard(false)],
+    ['the time limit has passed', { nowMs: 1_000 + MAX_WRITER_WAIT_MS }],
+    ['there is no firewall', { hasFirewall: false }],
+    ['a1 is being resynced', { resource: cutOff({}, { a1: { peerDiskState: 'Inconsistent' } }) }],
+    [
+      'a resync target is lost',
+      { resource: cutOff({}, { a1: {}, b2: { ...AWAY, peerDiskState: 'Inconsistent' } }), isVoter: (node) => node !== 'b2' },
+    ],
+    ['a tie-breaker is connected', { resource: cutOff({}, { a1: {}, b2: { ...WRITER, peerRole: 'Secondary' } }) }],
+    ['a1 is Primary', { resource: cutOff({}, { a1: { peerRole: 'Primary' } }) }],
+    ['a1 does not vote', { isVoter: (node) => node !== 'a1' }],
+    ['the writer has a disk', { resource: cutOff({}, { a1: {}, a2: AWAY }) }],
+  ])('holds nothing if %s', (_, change) => {
+    expect(keptOut({ ...heard(), ...change })).toEqual(['', ''])
+  })
 })
 
 describe.each(['Inconsistent', 'Attaching'] as const)('a replica that is %s', (disk) => {

@@ -3,6 +3,7 @@
  *
  *   this node is            it keeps out          because otherwise
  *   a complete replica      the other replicas    DRBD outdates it, and raises it as the writer connects, whose first write can then miss it
+ *   one beside another      a diskless writer     the same, for the one that the writer reaches second; they disconnect when it is back
  *   an incomplete replica   a diskless writer     the writer starts a data generation that no complete replica has, and refuses all of them
  *   a diskless writer       a rebooted replica    the same; that replica's agent may start after DRBD has connected
  */
@@ -10,9 +11,9 @@ import type { StorageEntry } from '../../../consensus/wire/storage-report.ts'
 import type { ShownResource } from '../adapter/show.ts'
 import type { NextStep } from '../commands.ts'
 import { type Connection, hasDisk, isConnectedUpToDate, isDiskless, isDisklessPeer, type Resource } from '../model.ts'
-import { HOLD_SETTLE_MS, MAX_HOLD_MS, REPORT_AGE_MS } from '../times.ts'
+import { HOLD_SETTLE_MS, MAX_HOLD_MS, MAX_WRITER_WAIT_MS, REPORT_AGE_MS } from '../times.ts'
 import { isFreezing } from '../volume/freeze-mode.ts'
-import type { ReplicaMemory } from '../volume/memory.ts'
+import { isConfirmed, type ReplicaMemory } from '../volume/memory.ts'
 import { isWriting } from '../volume/old-generation.ts'
 import type { SavedVolume } from '../volume/saved-volume.ts'
 import type { PeerReport } from '../volume/suspicion.ts'
@@ -27,35 +28,74 @@ export interface HoldFacts {
   /** The epoch of the latest fence of any node. */
   readonly lastFence: number
   readonly reportOf: (peer: string) => PeerReport | undefined
+  /** The firewall is known to keep DRBD's connections out. */
+  readonly hasFirewall: boolean
   readonly nowMs: number
 }
 
 const NOBODY: ReadonlySet<string> = new Set()
 
-/** The peers that stay disconnected. */
-export function heldPeers({ resource, shown, memory, isVoter, lastFence, reportOf, nowMs }: HoldFacts): ReadonlySet<string> {
-  const { role, connections } = resource
-  const isAway = (one: Connection): boolean => one.connectionState !== 'Connected' && isVoter(one.peer) && isFreezing(shown, one)
-  const isLostWriter = (one: Connection): boolean => {
+const mayHold = ({ shown, isVoter }: HoldFacts, one: Connection): boolean => isVoter(one.peer) && isFreezing(shown, one)
+
+function lostWriters(facts: HoldFacts): readonly Connection[] {
+  const { resource, memory, lastFence, nowMs } = facts
+  if (resource.role !== 'Secondary' || isDiskless(resource) || hasDisk(resource, 'Outdated')) return []
+  return resource.connections.filter((one) => {
     const { primaryInEpoch = -1, lostAtMs = -Infinity } = memory?.get(one.peer) ?? {}
-    return primaryInEpoch >= lastFence && nowMs - lostAtMs < MAX_HOLD_MS && isAway(one)
-  }
-  const writers = connections.filter(isLostWriter)
-  if (writers.length === 0 || role !== 'Secondary' || isDiskless(resource) || hasDisk(resource, 'Outdated')) return NOBODY
+    const isLost = primaryInEpoch >= lastFence && nowMs - lostAtMs < MAX_HOLD_MS && one.connectionState !== 'Connected'
+    return isLost && mayHold(facts, one) && endsSince(facts, one.peer, one.peer)?.some(({ isPrimary }) => isPrimary) !== false
+  })
+}
+
+/** What a node has reported since that writer was lost. */
+function endsSince({ memory, reportOf, nowMs }: HoldFacts, writer: string, node: string): readonly StorageEntry[] | undefined {
+  const report = reportOf(node)
+  return report && report.receivedAtMs > (memory?.get(writer)?.lostAtMs ?? nowMs) ? report.ends : undefined
+}
+
+const isComplete = (end: Resource | Connection): boolean => hasDisk(end, 'UpToDate') || hasDisk(end, 'Consistent')
+
+/**
+ * The diskless writers that the firewall keeps out while this replica is connected to another complete one. Those two stay connected
+ * until the writer's agent is heard again, because a failover needs their connection.
+ */
+export function waitingWriters(facts: HoldFacts): ReadonlySet<string> {
+  const { resource, memory, hasFirewall, nowMs } = facts
+  const connected = resource.connections.filter(({ connectionState }) => connectionState === 'Connected')
+  // Through any other peer, DRBD would still find the writer out of reach. A failover from a lost resync target needs steady connections.
+  const mayPart =
+    hasFirewall &&
+    connected.length > 0 &&
+    [resource, ...connected].every(isComplete) &&
+    connected.every((one) => one.peerRole === 'Secondary' && mayHold(facts, one)) &&
+    !resource.connections.some((one) => hasDisk(one, 'Inconsistent'))
+  const isWaiting = (one: Connection): boolean =>
+    isDisklessPeer(one) && nowMs - (memory?.get(one.peer)?.lostAtMs ?? -Infinity) < MAX_WRITER_WAIT_MS
+  return mayPart ? namesOf(lostWriters(facts).filter(isWaiting)) : NOBODY
+}
+
+/** The peers that are disconnected, and stay so. */
+export function heldPeers(facts: HoldFacts): ReadonlySet<string> {
+  const { resource, memory, reportOf } = facts
+  const { connections } = resource
+  const writers = lostWriters(facts)
+  if (writers.length === 0) return NOBODY
   const diskless = writers.filter((one) => isDisklessPeer(one) || reportOf(one.peer)?.ends[0]?.isDetached === true)
   // In a migration, the diskless one of two writers is first.
   const first = diskless.length > 0 ? diskless : writers
-  if (hasDisk(resource, 'UpToDate') || hasDisk(resource, 'Consistent'))
-    return namesOf(connections.filter((one) => !isDisklessPeer(one) && isAway(one) && !first.includes(one)))
+  if (isComplete(resource)) {
+    // A disconnect lets the writer's connection begin anew afterwards. DRBD itself would pause for up to 13 s between two attempts.
+    const back = [...waitingWriters(facts)].filter((writer) => endsSince(facts, writer, writer) !== undefined)
+    const replicas = connections.filter((one) => !isDisklessPeer(one) && mayHold(facts, one) && !first.includes(one))
+    const mayLeave = (one: Connection): boolean => back.length > 0 && isConnectedUpToDate(one) && isConfirmed(memory?.get(one.peer))
+    return new Set([...back, ...namesOf(replicas.filter((one) => one.connectionState !== 'Connected' || mayLeave(one)))])
+  }
   const isServed = ({ peer: writer }: Connection): boolean => {
-    const endsOf = (node: string): readonly StorageEntry[] => {
-      const report = reportOf(node)
-      return report && report.receivedAtMs > (memory?.get(writer)?.lostAtMs ?? nowMs) ? report.ends : []
-    }
+    const endsOf = (node: string): readonly StorageEntry[] => endsSince(facts, writer, node) ?? []
     const servesIt = (one: Connection): boolean =>
       endsOf(one.peer).some((end) => end.peer === writer && end.isConnected && (end.isOwnUpToDate || hasDisk(one, 'UpToDate')))
     // Either agent may be down.
-    return endsOf(writer).some((end) => end.isPeerUpToDate || !end.isPrimary) || connections.some(servesIt)
+    return endsOf(writer).some((end) => end.isPeerUpToDate) || connections.some(servesIt)
   }
   return namesOf(diskless.filter((one) => !isServed(one)))
 }
@@ -100,13 +140,18 @@ const namesOf = (connections: readonly Connection[]): ReadonlySet<string> => new
 export function planHold(
   { name, connections }: Resource,
   held: ReadonlySet<string>,
-  { memory, hasFirewall, nowMs }: Pick<HoldFacts, 'memory' | 'nowMs'> & { readonly hasFirewall: boolean },
+  { memory, hasFirewall, nowMs }: Pick<HoldFacts, 'memory' | 'hasFirewall' | 'nowMs'>,
 ): Extract<NextStep, { kind: 'run' }> | undefined {
-  const open = connections.find(
+  const unclosed = connections.filter(
     ({ peer, connectionState }) => held.has(peer) && connectionState !== 'StandAlone' && connectionState !== 'Disconnecting',
   )
-  const isJustLost = ({ peer, connectionState }: Connection): boolean =>
-    connectionState !== 'Connected' && memory?.has(peer) === true && nowMs - (memory.get(peer)?.lostAtMs ?? nowMs) < HOLD_SETTLE_MS
+  // The writer waits for the first two.
+  const open = unclosed.find(isDisklessPeer) ?? unclosed.find(({ connectionState }) => connectionState === 'Connected') ?? unclosed[0]
+  const isJustLost = ({ peer, connectionState }: Connection): boolean => {
+    const { lostAtMs = nowMs, primaryInEpoch } = memory?.get(peer) ?? { lostAtMs: -Infinity }
+    const beganHold = primaryInEpoch !== undefined || peer === open?.peer
+    return beganHold && connectionState !== 'Connected' && nowMs - lostAtMs < HOLD_SETTLE_MS
+  }
   if (open === undefined || (hasFirewall && connections.some(isJustLost))) return undefined
   const { peer, peerNodeId } = open
   return {

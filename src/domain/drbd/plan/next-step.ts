@@ -15,7 +15,7 @@ import {
   planUnlockWithoutTieBreaker,
 } from './diskless-peers.ts'
 import type { ShownResource } from '../adapter/show.ts'
-import { planHold } from './hold.ts'
+import { planHold, waitingWriters } from './hold.ts'
 import { planBitmapUuid, planCopy, planPause, planReads, planReconnect, planRetry } from './repair.ts'
 import { readAtMsOf } from '../adapter/snapshot.ts'
 import type { SurvivorView } from './survivor-view.ts'
@@ -57,10 +57,10 @@ export function nextStep(facts: PlanFacts, snapshot: KnownDrbd, resource: Resour
 
 /** The connections whose traffic is blocked, so that `drbdadm adjust` cannot bring them back. It also holds 200 volumes at once. */
 export function blockedConnections(facts: PlanFacts, membership: Membership, resource: Resource): readonly Connection[] {
-  const [held, { unready }] = [holdOf(facts, membership, resource), facts]
-  if (held.size + unready.size + fencedNodes(membership).length + facts.saved.touched.size === 0) return []
+  const held = [holdOf(facts, membership, resource), holdOf(facts, membership, resource, waitingWriters), facts.unready]
+  if (held.every(({ size }) => size === 0) && fencedNodes(membership).length + facts.saved.touched.size === 0) return []
   const view = connectionView(facts, membership, resource)
-  return resource.connections.filter(({ peer }) => held.has(peer) || unready.has(peer) || targetState(view, peer) === 'disconnected')
+  return resource.connections.filter(({ peer }) => held.some((peers) => peers.has(peer)) || targetState(view, peer) === 'disconnected')
 }
 
 interface Situation {

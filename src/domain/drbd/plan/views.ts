@@ -66,7 +66,7 @@ export interface PlanFacts {
   readonly ordered: ReadonlySet<string>
   /** This agent has killed the volume's pods, and their writes still wait (frozen-writers.ts). */
   readonly isKilled: boolean
-  /** The firewall is known to keep DRBD's connections out. */
+  /** See `HoldFacts`. */
   readonly hasFirewall: boolean
   /** Whether the last command for a resource failed. */
   readonly hasFailed: boolean
@@ -121,13 +121,14 @@ export function connectionView(facts: PlanFacts, membership: Membership, resourc
   }
 }
 
-export function holdOf(facts: PlanFacts, membership: Membership, resource: Resource): ReadonlySet<string> {
-  const { state, saved, shown, nowMs } = facts
+/** @param rule of hold.ts */
+export function holdOf(facts: PlanFacts, membership: Membership, resource: Resource, rule = heldPeers): ReadonlySet<string> {
+  const { state, saved, shown, hasFirewall, nowMs } = facts
   const isVoter = (node: string): boolean => isVoterIn(membership, node)
   if (isAllConnected(resource) || !isVoter(state.self.node) || isKilling(state)) return NOBODY
   const lastFence = Math.max(...membership.members.map((member) => member.lastFence))
   const reportOf = (peer: string) => timedReportOn(facts, membership, resource.name, peer)
-  return heldPeers({ resource, shown, memory: saved.memory, isVoter, lastFence, reportOf, nowMs })
+  return rule({ resource, shown, memory: saved.memory, isVoter, lastFence, reportOf, hasFirewall, nowMs })
 }
 
 const isVoterIn = (membership: Membership, node: string): boolean => memberOf(membership, node as NodeId)?.standing === 'voting'
