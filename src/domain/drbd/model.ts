@@ -205,6 +205,9 @@ export const isKnownBehind = ({ volumes }: Connection): boolean =>
 export const hasDisk = ({ volumes }: Resource | Connection, state: DiskState): boolean =>
   volumes.some((volume) => ('diskState' in volume ? volume.diskState : volume.peerDiskState) === state)
 
+/** DRBD knows of no write that the disk lacks. After a boot or the loss of a Primary, it is Consistent. */
+export const isComplete = (end: Resource | Connection): boolean => hasDisk(end, 'UpToDate') || hasDisk(end, 'Consistent')
+
 /** This node is the target of a resync from the peer, which may be paused. */
 export const isResyncSource = ({ volumes }: Connection): boolean =>
   volumes.some(({ replicationState }) => replicationState === 'SyncTarget' || replicationState === 'PausedSyncT')

@@ -10,7 +10,7 @@
 import type { StorageEntry } from '../../../consensus/wire/storage-report.ts'
 import type { ShownResource } from '../adapter/show.ts'
 import type { NextStep } from '../commands.ts'
-import { type Connection, hasDisk, isConnectedUpToDate, isDiskless, isDisklessPeer, type Resource } from '../model.ts'
+import { type Connection, hasDisk, isComplete, isConnectedUpToDate, isDiskless, isDisklessPeer, type Resource } from '../model.ts'
 import { HOLD_SETTLE_MS, MAX_HOLD_MS, MAX_WRITER_WAIT_MS, REPORT_AGE_MS } from '../times.ts'
 import { isFreezing } from '../volume/freeze-mode.ts'
 import { isConfirmed, type ReplicaMemory } from '../volume/memory.ts'
@@ -52,8 +52,6 @@ function endsSince({ memory, reportOf, nowMs }: HoldFacts, writer: string, node:
   const report = reportOf(node)
   return report && report.receivedAtMs > (memory?.get(writer)?.lostAtMs ?? nowMs) ? report.ends : undefined
 }
-
-const isComplete = (end: Resource | Connection): boolean => hasDisk(end, 'UpToDate') || hasDisk(end, 'Consistent')
 
 /**
  * The diskless writers that the firewall keeps out while this replica is connected to another complete one. Those two stay connected

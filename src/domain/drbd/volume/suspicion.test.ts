@@ -48,6 +48,8 @@ describe('a replica becomes suspect', () => {
       undefined,
     ])
     expect([back({ peerDiskState: 'Consistent' }), back({ peerDiskState: 'Outdated' })]).toEqual(['full', undefined])
+    const rebooted = volumeWith({ a1: {} }, { disk: 'Consistent' })
+    expect(next(undefined, rebooted, { previous, isFenced: (node) => node === 'b1' })).toBe('full')
   })
 
   test('if it meets a suspect survivor with such writes, unless no other survivor has a replica', () => {

@@ -32,6 +32,7 @@ import {
   type Connection,
   connectionTo,
   hasDisk,
+  isComplete,
   isConnectedUpToDate,
   isDiskless,
   isDisklessPeer,
@@ -139,16 +140,14 @@ function arising(reading: RepairReading, isSuspectPeer: (peer: string) => boolea
  */
 function unsharedWrites(reading: RepairReading, isSuspect: (peer: string) => boolean): Need | undefined {
   const { resource, previous, self, isFenced } = reading
-  if (!isFenced(self) || previous === undefined || previous.resyncs !== resource.resyncs || !hasDisk(resource, 'UpToDate')) return undefined
+  if (!isFenced(self) || previous === undefined || previous.resyncs !== resource.resyncs || !isComplete(resource)) return undefined
   const isSound = (one: Connection): boolean => !isDisklessPeer(one) && !isFenced(one.peer) && !isSuspect(one.peer)
   if (!resource.connections.some(isSound)) return undefined
   const met = resource.connections.find((now) => {
     const before = connectionTo(previous, now.peer)
     const isIdle = now.volumes.every(({ replicationState }) => replicationState === 'Established') && before?.resyncs === now.resyncs
     const hadMarks = before !== undefined && before.connectionState !== 'Connected' && markedKib(before) > 0
-    // A survivor that has rebooted is still Consistent.
-    const isWhole = hasDisk(now, 'UpToDate') || hasDisk(now, 'Consistent')
-    return !isFenced(now.peer) && hadMarks && isIdle && isWhole
+    return !isFenced(now.peer) && hadMarks && isIdle && isComplete(now)
   })
   return met && (markedKib(met) > 0 ? 'marks' : 'full')
 }
