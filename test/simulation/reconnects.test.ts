@@ -58,7 +58,7 @@ test.each([
 
 test.each([
   ['a room cut with two replicas in the other room', ['a1', 'a2', 'b1'], ['b1', 'b2'], ['a1', 'a2'], 2_200],
-  ['a cut of only the writer', ['a1', 'b1'], ['b2'], ['a1', 'b1'], 4_000],
+  ['a cut of the writer from three replicas', ['a1', 'a2', 'b1'], ['b2'], ['a1', 'a2', 'b1'], 4_000],
 ])('%s leaves no replica suspect, and costs no copy', async (_, replicas, near, far, cutMs) => {
   const site = await siteOf({ volumes: Array.from({ length: VMS }, () => ({ home: 'b2', replicas })) })
   for (const from of near) for (const to of far) site.apply({ kind: 'cut', from, to, isOneWay: false })

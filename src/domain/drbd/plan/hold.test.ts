@@ -64,8 +64,11 @@ test.each<[string, Partial<HoldFacts>]>([
   expect(heldPeers({ ...facts, ...change }).size).toBe(0)
 })
 
-describe('a replica that is still connected to a1', () => {
-  const together = { ...facts, resource: cutOff({}, { a1: {} }), hasFirewall: true }
+describe('one of three replicas that is still connected to a1', () => {
+  const ofThree = (ends: Readonly<Record<string, End>> = {}) =>
+    cutOff({}, { a1: {}, a3: { ...AWAY, connectionState: 'StandAlone' }, ...ends })
+  const shown = snapshotOf(ofThree({ b2: WRITER }), 'a3').shown[0]
+  const together = { ...facts, resource: ofThree(), shown, hasFirewall: true }
   const keptOut = (change: Partial<HoldFacts>) => [waitingWriters, heldPeers].map((rule) => [...rule({ ...together, ...change })].join())
   const heard = (isPrimary = true, receivedAtMs = 2_000) => ({
     reportOf: () => ({ ends: [storageEntry('b1', { isPrimary })], receivedAtMs }),
@@ -81,7 +84,7 @@ describe('a replica that is still connected to a1', () => {
 
   test('disconnects the writer first, so that it can connect it again at once', () => {
     const firstOf = (a2: End) => {
-      const now = { ...together, ...heard(), resource: cutOff({}, { a1: {}, a2 }), nowMs: 5_000 }
+      const now = { ...together, ...heard(), resource: ofThree({ a2 }), nowMs: 5_000 }
       return planHold(now.resource, heldPeers(now), now)?.command
     }
     const writers = [AWAY, { ...AWAY, connectionState: 'StandAlone' } as const].map((end) => ({ ...WRITER, ...end }))
@@ -94,23 +97,24 @@ describe('a replica that is still connected to a1', () => {
   })
 
   test('then admits the writer, and returns to a1 if the writer stops', () => {
-    expect([true, false].map((isPrimary) => keptOut({ ...heard(isPrimary), resource: cutOff() })[1])).toEqual(['a1', ''])
-    expect(keptOut({ ...heard(), resource: cutOff() })[0]).toBe('')
+    const apart = (isPrimary: boolean) => keptOut({ ...heard(isPrimary), resource: ofThree({ a1: AWAY }) })
+    expect([apart(true), apart(false)]).toEqual([
+      ['', 'a1'],
+      ['', ''],
+    ])
   })
 
   test.each<[string, Partial<HoldFacts>]>([
     ['the writer has stopped', heard(false)],
     ['the time limit has passed', { nowMs: 1_000 + MAX_WRITER_WAIT_MS }],
     ['there is no firewall', { hasFirewall: false }],
-    ['a1 is being resynced', { resource: cutOff({}, { a1: { peerDiskState: 'Inconsistent' } }) }],
-    [
-      'a resync target is lost',
-      { resource: cutOff({}, { a1: {}, b2: { ...AWAY, peerDiskState: 'Inconsistent' } }), isVoter: (node) => node !== 'b2' },
-    ],
-    ['a tie-breaker is connected', { resource: cutOff({}, { a1: {}, b2: { ...WRITER, peerRole: 'Secondary' } }) }],
-    ['a1 is Primary', { resource: cutOff({}, { a1: { peerRole: 'Primary' } }) }],
+    ['there is no third replica', { resource: cutOff({}, { a1: {} }) }],
+    ['a1 is being resynced', { resource: ofThree({ a1: { peerDiskState: 'Inconsistent' } }) }],
+    ['a resync target is lost', { resource: ofThree({ a3: { ...AWAY, peerDiskState: 'Inconsistent' } }) }],
+    ['a tie-breaker is connected', { resource: ofThree({ b2: { ...WRITER, peerRole: 'Secondary' } }) }],
+    ['a1 is Primary', { resource: ofThree({ a1: { peerRole: 'Primary' } }) }],
     ['a1 does not vote', { isVoter: (node) => node !== 'a1' }],
-    ['the writer has a disk', { resource: cutOff({}, { a1: {}, a2: AWAY }) }],
+    ['the writer has a disk', { resource: ofThree({ a2: AWAY }) }],
   ])('holds nothing if %s', (_, change) => {
     expect(keptOut({ ...heard(), ...change })).toEqual(['', ''])
   })

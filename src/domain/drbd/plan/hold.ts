@@ -55,7 +55,8 @@ function endsSince({ memory, reportOf, nowMs }: HoldFacts, writer: string, node:
 
 /**
  * The diskless writers that the firewall keeps out while this replica is connected to another complete one. Those two stay connected
- * until the writer's agent is heard again, because a failover needs their connection.
+ * until the writer's agent is heard again, because a failover needs their connection. It takes a third replica, because DRBD outdates
+ * nothing for a writer without data.
  */
 export function waitingWriters(facts: HoldFacts): ReadonlySet<string> {
   const { resource, memory, hasFirewall, nowMs } = facts
@@ -63,6 +64,7 @@ export function waitingWriters(facts: HoldFacts): ReadonlySet<string> {
   // Through any other peer, DRBD would still find the writer out of reach. A failover from a lost resync target needs steady connections.
   const mayPart =
     hasFirewall &&
+    resource.connections.filter((one) => !isDisklessPeer(one)).length > 1 &&
     connected.length > 0 &&
     [resource, ...connected].every(isComplete) &&
     connected.every((one) => one.peerRole === 'Secondary' && mayHold(facts, one)) &&
