@@ -6,7 +6,7 @@ import type { DrbdCommand } from '../commands.ts'
 import { withCounters } from './counters.ts'
 import { CommandRunner } from './execute.ts'
 import { EventFollower } from './follower.ts'
-import { connectionTo, isSameData, named, type Resource, reusing } from '../model.ts'
+import { connectionTo, isConnectedUpToDate, isSameData, named, type Resource, reusing } from '../model.ts'
 import { Namespaces } from './namespaces.ts'
 import { NewConnections } from './new-connections.ts'
 import { RepeatedAnswer } from './repeated.ts'
@@ -273,7 +273,7 @@ export class LocalDrbd implements Drbd {
    */
   #needsOptions(wanted: Wanted, before: KnownDrbd, resource: Resource): boolean {
     const known = named(before.resources, resource.name)
-    if (known === undefined || wanted.options.has(resource.name) || hasUnreadPeer(named(before.shown, resource.name))) return true
+    if (known === undefined || wanted.options.has(resource.name) || hasUnreadPeer(resource, named(before.shown, resource.name))) return true
     return !isSameSetting(resource, known) && !isSameSetting(resource, expectedAfter(this.#commands.get(resource.name), known, resource))
   }
 
@@ -342,8 +342,11 @@ function confirmedAt(nowMs: number, snapshot: DrbdSnapshot, readEveryMs: number)
   return isRecent && isHealthy ? { ...snapshot, readAtMs: nowMs } : undefined
 }
 
-const hasUnreadPeer = (shown: ShownResource | undefined): boolean =>
-  shown?.connections.some(({ allowRemoteRead }) => allowRemoteRead === false) === true
+const hasUnreadPeer = (resource: Resource, shown: ShownResource | undefined): boolean =>
+  resource.connections.some(
+    (one) =>
+      isConnectedUpToDate(one) && shown?.connections.some(({ peer, allowRemoteRead }) => peer === one.peer && allowRemoteRead === false),
+  )
 
 /** Replaces some entries of a list. Returns the list itself if they are equal. */
 const replacing = <T extends { readonly name: string }>(list: readonly T[], entries: readonly T[]): readonly T[] =>

@@ -31,7 +31,7 @@ test('a replica that was Consistent just before its loss is left out too', () =>
   expect(leftOut(both, { a1: {}, b1: { peerDiskState: 'Consistent' } }, none, onlyA1)).toEqual(['b1'])
 })
 
-test('a lost replica is late if it is Outdated, and the frozen writer reads another one that is not suspect', () => {
+test('a lost replica is late if it is Outdated, and the writer reads another one that is not suspect', () => {
   const isLate = (ends: Readonly<Record<string, End>>, b1: Said[string], isFrozen = true, unread = new Set<string>(), a1 = {}) => {
     const writer = volumeWith(ends, { role: 'Primary', disk: 'Diskless', isFrozen })
     return lateReplicas(
@@ -44,7 +44,9 @@ test('a lost replica is late if it is Outdated, and the frozen writer reads anot
   expect(isLate(onlyA1, outdated, true, new Set(), { isOwnUpToDate: false })).toBe(false)
   expect([isLate(onlyA1, outdated), isLate(onlyA1, outdated, true, new Set(['a1']))]).toEqual([true, false])
   expect([isLate(onlyA1, {}), isLate(onlyA1, { ...outdated, repair: { isUnready: true } })]).toEqual([false, false])
-  expect([isLate(onlyA1, outdated, false), isLate(none, outdated), isLate(both, outdated)]).toEqual([false, false, false])
+  expect([isLate(none, outdated), isLate(both, outdated)]).toEqual([false, false])
+  const alone = { ...outdated, isConnected: false }
+  expect([isLate(onlyA1, alone), isLate(onlyA1, alone, false), isLate(onlyA1, outdated, false)]).toEqual([true, false, true])
 })
 
 describe('a replica that the writer had not been writing to', () => {

@@ -59,8 +59,8 @@ const isOutdated = (end: StorageEntry | undefined): boolean =>
 
 /**
  * The writes that hung at the last loss go only to the replicas that the writer had then. Another one that has caught up since is UpToDate
- * without them. So it is not read until the others have had the time to mark them, and show no mark. They also miss a replica that
- * DRBD has outdated during the freeze, and makes UpToDate as the writer reconnects.
+ * without them. So it is not read until the others have had the time to mark them, and show no mark. Writes also miss a replica that
+ * DRBD has outdated because it does not reach the writer, and makes UpToDate as the writer connects.
  */
 export function lateReplicas(
   { mirrors, unread = new Set() }: { readonly mirrors?: Mirrors | undefined; readonly unread?: ReadonlySet<string> | undefined },
@@ -73,11 +73,15 @@ export function lateReplicas(
     const mayHaveMarks = (report: PeerReport | undefined, peer: string): boolean =>
       report === undefined || report.receivedAtMs < settledAtMs || endTo(report, peer)?.repair?.hasMarks === true
     const unsettled = [...unread].filter((peer) => mirrors.peers.some((other) => other !== peer && mayHaveMarks(reportOf(other), peer)))
-    const mayRise = ({ peer, connectionState }: Connection): boolean =>
-      connectionState !== 'Connected' && mirrors.peers.includes(peer) && isOutdated(reportOf(peer)?.ends[0])
+    const mayRise = ({ peer, connectionState }: Connection): boolean => {
+      const ends = reportOf(peer)?.ends ?? []
+      // One that has left in order has no connection, and DRBD resyncs it.
+      const isNear = (suspended.fencing && mirrors.peers.includes(peer)) || ends.some(({ isConnected }) => isConnected)
+      return connectionState !== 'Connected' && isNear && isOutdated(ends[0])
+    }
     const isGood = (one: Connection): boolean =>
       isConnectedUpToDate(one) && !unread.has(one.peer) && reportOf(one.peer)?.ends[0]?.isOwnUpToDate === true
-    const rising = suspended.fencing && connections.some(isGood) ? connections.filter(mayRise) : []
+    const rising = connections.some(isGood) ? connections.filter(mayRise) : []
     return new Set([...unsettled, ...rising.map(({ peer }) => peer)])
   }
   const isDetached = (peer: string): boolean => reportOf(peer)?.ends[0]?.isDetached === true
