@@ -197,6 +197,10 @@ export const isDetachedPeer = ({ connectionState, volumes }: Connection): boolea
   connectionState === 'Connected' &&
   volumes.some(({ peerDiskState, isPeerClient }) => !isPeerClient && (peerDiskState === 'Diskless' || peerDiskState === 'Failed'))
 
+/** The peer gets every write, and DRBD does not read it before its resync has ended. */
+export const isIncompletePeer = (connection: Connection): boolean =>
+  connection.connectionState === 'Connected' && hasDisk(connection, 'Inconsistent')
+
 /** DRBD knows that the peer's replica is older, and resyncs it when it connects. */
 export const isKnownBehind = ({ volumes }: Connection): boolean =>
   volumes.length > 0 && volumes.every(({ peerDiskState }) => peerDiskState === 'Outdated' || peerDiskState === 'Inconsistent')

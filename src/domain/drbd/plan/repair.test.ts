@@ -111,6 +111,13 @@ describe('the diskless writer', () => {
     expect(reports.map(reporting)).toEqual([undefined, undefined, 'reads-on'])
   })
 
+  test('turns reads on again for a replica that is not suspect once DRBD resyncs it', () => {
+    const reportOf = () => [storageEntry('a2', { isOwnUpToDate: false, repair: { isIncomplete: true } })]
+    const readsWith = (b1: End) =>
+      reads(volumeWith({ a1: {}, b1 }, { role: 'Primary', disk: 'Diskless' }), { ...isOff, suspects: new Map(), reportOf })
+    expect([readsWith({ peerDiskState: 'Inconsistent' }), readsWith(AWAY)]).toEqual(['reads-on', undefined])
+  })
+
   test('stops reading a late replica while it is frozen, unless that will be its only one', () => {
     const [frozen, late] = [writer(AWAY, true), { suspects: new Map(), late: new Set(['b1']) }]
     const withQuorum = { ...late, shown: shownOf(frozen, [], 'majority') }

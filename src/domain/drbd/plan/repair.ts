@@ -8,6 +8,7 @@ import {
   isConnectedUpToDate,
   isDiskless,
   isDisklessPeer,
+  isIncompletePeer,
   isPausedHere,
   isSkippedPeer,
   markedKib,
@@ -58,7 +59,7 @@ export function planCopy(view: RepairView): Run | undefined {
   // A report can be newer than this replica's verdict. An accusation from before an operator's choice ends within one report.
   const accusesThis = ({ peer }: Connection): boolean => accusationIn(reportOf(peer)?.find((end) => end.peer === self)) !== undefined
   if (resource.connections.some(accusesThis)) return undefined
-  const incomplete = resource.connections.filter((one) => one.connectionState === 'Connected' && hasDisk(one, 'Inconsistent'))
+  const incomplete = resource.connections.filter(isIncompletePeer)
   for (const connection of resource.connections) {
     const { peer, peerNodeId, peerRole } = connection
     const ends = reportOf(peer) ?? []
@@ -133,9 +134,10 @@ export const canStopReads = (shown: ShownResource | undefined, connection: Conne
   shown?.quorum === 'off' && isFreezing(shown, connection) && optionsOf(shown, connection)?.allowRemoteRead !== undefined
 
 /** Reports can be missing, as after each new epoch. So a peer that is not read stays suspect until its own agent says otherwise. */
-function isSuspectPeer({ suspects, unread, late, reportOf }: RepairView, peer: string): boolean {
+function isSuspectPeer({ resource, suspects, unread, late, reportOf }: RepairView, peer: string): boolean {
   const [end] = reportOf(peer) ?? []
-  return suspects.has(peer) || late.has(peer) || (unread.has(peer) && end?.isOwnUpToDate !== true && end?.isClient !== true)
+  const isResyncing = end?.repair?.isIncomplete === true && resource.connections.some((one) => one.peer === peer && isIncompletePeer(one))
+  return suspects.has(peer) || late.has(peer) || (unread.has(peer) && end?.isOwnUpToDate !== true && end?.isClient !== true && !isResyncing)
 }
 
 /** A diskless writer must not read from a suspect replica, unless that is its last one. */

@@ -45,14 +45,6 @@ test.each<[string, readonly Volume[], string | undefined]>([
   expect(storageCut(first, reportsOf(volumes))).toMatchObject({ maintenance })
 })
 
-test('two replicas that wait for their writer do not count as cut from each other', () => {
-  const reportOf = (node: string) =>
-    ['a1', 'b1', 'b2']
-      .filter((peer) => node !== 'a2' && peer !== node)
-      .map((peer) => storageEntry(peer, { isConnected: false, ...(node === 'b2' && { isClient: true, isPrimary: true, isFrozen: true }) }))
-  expect(storageCut(first, reportOf)?.maintenance).toBe('--node b2')
-})
-
 test('the storage network is not blamed for one volume, a fenced peer or a silent one', () => {
   const reported = reportsOf([cut('a1', 'b1')])
   expect(storageCut(first, reported)?.frozen).toEqual(['pvc-0'])

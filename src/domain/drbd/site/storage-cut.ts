@@ -35,10 +35,7 @@ export function storageCut(
   )
   const pairOf = ({ node, peer }: End): string => [node, peer].toSorted().join(' ')
   const working = new Set(ends.filter(({ isConnected }) => isConnected).map(pairOf))
-  // Two replicas that have both lost their writer disconnect on purpose (../plan/hold.ts).
-  const awaited = new Set(ends.filter((end) => end.isFrozen && !end.isConnected).map(({ resource, peer }) => `${resource} ${peer}`))
-  const isHeld = ({ resource, node, peer }: End): boolean => [node, peer].every((name) => awaited.has(`${resource} ${name}`))
-  const cut = ends.filter((end) => !working.has(pairOf(end)) && (end.isFrozen || !isHeld(end)))
+  const cut = ends.filter((end) => !working.has(pairOf(end)))
   const frozen = [...new Set(cut.filter(({ isFrozen }) => isFrozen).map(({ resource }) => resource))].toSorted()
   if (frozen.length === 0) return undefined
   const candidates = [

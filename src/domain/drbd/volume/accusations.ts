@@ -21,6 +21,7 @@ import {
   isConnectedUpToDate,
   isDiskless,
   isDisklessPeer,
+  isIncompletePeer,
   isSkippedPeer,
   isWriterWithoutDisk,
   markedKib,
@@ -121,7 +122,7 @@ const isSyncedFromHere = ({ volumes }: Connection): boolean => volumes.some(({ r
 
 /** A short resync fits between two readings. */
 const isResynced = (connection: Connection, { previous }: RepairReading): boolean =>
-  (connection.connectionState === 'Connected' && hasDisk(connection, 'Inconsistent')) ||
+  isIncompletePeer(connection) ||
   (previous !== undefined && (connection.resyncs ?? 0) !== (connectionTo(previous, connection.peer)?.resyncs ?? 0))
 
 /**

@@ -52,12 +52,11 @@ describe('a replica becomes suspect', () => {
     expect(next(undefined, rebooted, { previous, isFenced: (node) => node === 'b1' })).toBe('full')
   })
 
-  test('if it meets a suspect survivor with such writes, unless no other survivor has a replica', () => {
-    const back = (ends: Readonly<Record<string, End>>) => {
-      const previous = volumeWith({ ...ends, a1: { ...AWAY, outOfSyncKib: 8 } })
-      return next(undefined, volumeWith({ ...ends, a1: {} }), { previous, isFenced: (node) => node === 'b1' }, ['a1'])
-    }
-    expect([back({ a2: AWAY }), back({})]).toEqual(['full', undefined])
+  test('if it meets a suspect survivor with such writes, only if another survivor is current', () => {
+    const previous = volumeWith({ a1: { ...AWAY, outOfSyncKib: 8 }, a2: AWAY })
+    const back = (said: Said) =>
+      next(undefined, volumeWith({ a1: {}, a2: AWAY }), { previous, said, isFenced: (node) => node === 'b1' }, ['a1'])
+    expect([back({ a2: {} }), back({ a2: { isOwnUpToDate: false } }), back({})]).toEqual(['full', undefined, undefined])
   })
 
   test('if it is Outdated although it reaches the writer, and no resync begins', () => {

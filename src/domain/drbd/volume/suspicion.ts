@@ -27,7 +27,7 @@
  * A copy ends in `marks`, because a writer that joined late has left marks. A new process has not seen what happened, so it starts in
  * `full`, unless it finds the copy still running.
  */
-import type { Need, StorageEntry } from '../../../consensus/wire/storage-report.ts'
+import { isCurrentReplica, type Need, type StorageEntry } from '../../../consensus/wire/storage-report.ts'
 import {
   type Connection,
   connectionTo,
@@ -136,18 +136,17 @@ function arising(reading: RepairReading, isSuspectPeer: (peer: string) => boolea
 
 /**
  * Writes that were in flight at a cut reached only the fenced side. If no survivor has written since, both are in one generation, so DRBD
- * resyncs nothing, and the replicas would differ for good. If every survivor is suspect, their repair removes the difference too.
+ * resyncs nothing, and the replicas would differ for good. Beside only suspect survivors, this replica must stay their source.
  */
 function unsharedWrites(reading: RepairReading, isSuspect: (peer: string) => boolean): Need | undefined {
   const { resource, previous, self, isFenced } = reading
   if (!isFenced(self) || previous === undefined || previous.resyncs !== resource.resyncs || !isComplete(resource)) return undefined
-  const isSound = (one: Connection): boolean => !isDisklessPeer(one) && !isFenced(one.peer) && !isSuspect(one.peer)
-  if (!resource.connections.some(isSound)) return undefined
+  const hasCurrentSurvivor = resource.connections.some(({ peer }) => reading.reportOf(peer)?.ends.some(isCurrentReplica))
   const met = resource.connections.find((now) => {
     const before = connectionTo(previous, now.peer)
     const isIdle = now.volumes.every(({ replicationState }) => replicationState === 'Established') && before?.resyncs === now.resyncs
     const hadMarks = before !== undefined && before.connectionState !== 'Connected' && markedKib(before) > 0
-    return !isFenced(now.peer) && hadMarks && isIdle && isComplete(now)
+    return !isFenced(now.peer) && (hasCurrentSurvivor || !isSuspect(now.peer)) && hadMarks && isIdle && isComplete(now)
   })
   return met && (markedKib(met) > 0 ? 'marks' : 'full')
 }
