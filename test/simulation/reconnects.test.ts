@@ -1,7 +1,7 @@
 /** The order of reconnects beside a diskless writer. Each of these left a VM down or a replica behind on real DRBD. */
 import { expect, test } from 'vitest'
 import { copyAnew } from '../../src/testbed/sim/world/mesh-changes.ts'
-import { endTo, type Mesh, meshSideOn } from '../../src/testbed/sim/world/mesh.ts'
+import { endTo, hasGap, type Mesh, meshSideOn } from '../../src/testbed/sim/world/mesh.ts'
 import { Site, type SitePlan } from '../bench/site-life/site.ts'
 
 const VMS = 6
@@ -67,6 +67,20 @@ test.each([
   await site.wait(20_000)
   expect([new Set(site.world.volumes.map(risesOf)), countOf(site, 'drbd copy-all')]).toEqual([new Set([0]), 0])
   expect(site.harm([])).toMatchObject({ violations: [], down: 0, killed: 0, copiedKib: 0 })
+})
+
+test('a replica that dies while the writer loses and regains another is not read before its repair', async () => {
+  const site = await siteOf({ nodesOfRooms: [3, 3], volumes: [{ home: 'b2', replicas: ['a1', 'a2', 'b1'] }] })
+  site.apply({ kind: 'power-off', target: 'a2' })
+  cutStorage(site, 'a1', ['b1', 'b2'])
+  await site.wait(4_000)
+  site.apply({ kind: 'heal' })
+  await site.wait(60_000)
+  site.apply({ kind: 'power-on', target: 'a2' })
+  await site.wait(60_000)
+  const gaps = site.world.volumes.flatMap(({ sides }) => sides.filter((side) => side.part === 'replica' && hasGap(side)))
+  expect([countOf(site, 'drbd copy-all'), gaps, site.suspects, site.harm([]).violations]).toEqual([1, [], [], []])
+  expect([...site.world.counts.keys()].filter((name) => name.startsWith('exception'))).toEqual([])
 })
 
 test('a restarted agent continues the hold', async () => {

@@ -27,6 +27,14 @@ test('a writer that has kept a replica starts a new generation, so DRBD resyncs 
   expect(leftOut(both, onlyA1, onlyA1)).toEqual([])
 })
 
+test('a writer with three replicas leaves out an absent one if it has regained another', () => {
+  const writer = (ends: Readonly<Record<string, End>>) =>
+    volumeWith({ a1: {}, b1: {}, b2: {}, ...ends }, { role: 'Primary', disk: 'Diskless' })
+  const after = (b1: End) =>
+    nextMirrors({ peers: ['a1', 'b1', 'b2'], hasLostAll: false }, repairReading('a2', writer({ b1, b2: AWAY })), writer({})).leftOut
+  expect([after({ losses: 1 }), after({}), after(AWAY)]).toEqual([['b2'], [], []])
+})
+
 test('a replica that was Consistent just before its loss is left out too', () => {
   expect(leftOut(both, { a1: {}, b1: { peerDiskState: 'Consistent' } }, none, onlyA1)).toEqual(['b1'])
 })

@@ -1,11 +1,20 @@
 /**
  * Follows which replicas a diskless writer writes to. Pure.
  *
- * A writer that continues without a replica starts a new data generation, so DRBD resyncs that replica later. But one that has lost all its
- * replicas resumes in the old generation (seen on DRBD 9.3.3). A replica that is absent then looks complete at its return, and is not.
+ * A writer that continues without a replica starts a new data generation, so DRBD resyncs that replica later. But one that has regained
+ * any replica since resumes in the old generation (seen on DRBD 9.3.3). A replica that is absent then looks complete at its return, and is not.
  */
 import type { StorageEntry } from '../../../consensus/wire/storage-report.ts'
-import { type Connection, connectionTo, hasDisk, isConnectedUpToDate, isDiskless, isDisklessPeer, type Resource } from '../model.ts'
+import {
+  type Connection,
+  connectionTo,
+  hasDisk,
+  isConnectedTo,
+  isConnectedUpToDate,
+  isDiskless,
+  isDisklessPeer,
+  type Resource,
+} from '../model.ts'
 import { SUSPICION_SETTLE_MS } from '../times.ts'
 import { endTo, type PeerReport, type RepairReading } from './suspicion.ts'
 
@@ -47,11 +56,10 @@ export function nextMirrors(
     (hasDisk(one, 'Consistent') || hasDisk(one, 'Outdated'))
   const peers = resource.connections.filter((one) => isConnectedUpToDate(one) || isStill(one)).map(({ peer }) => peer)
   const resumedAtMs = hasLostAll ? nowMs : before?.resumedAtMs
-  return { mirrors: { peers, hasLostAll: false, resumedAtMs }, leftOut: hasLostAll ? absentMirrors(before, resource) : [] }
+  const absent = before?.peers.filter((peer) => !isConnectedTo(resource, peer)) ?? []
+  const hasRegainedOne = before?.peers.some((peer) => !absent.includes(peer) && wasLost(peer, resource, lastWriting)) === true
+  return { mirrors: { peers, hasLostAll: false, resumedAtMs }, leftOut: hasLostAll || hasRegainedOne ? absent : [] }
 }
-
-const absentMirrors = ({ peers }: Mirrors, resource: Resource): readonly string[] =>
-  peers.filter((peer) => connectionTo(resource, peer)?.connectionState !== 'Connected')
 
 /** A report has no flag for this state. An UpToDate replica that is suspect looks the same, and must not be read either. */
 const isOutdated = (end: StorageEntry | undefined): boolean =>

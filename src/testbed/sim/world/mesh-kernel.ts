@@ -108,7 +108,8 @@ export function loseEnd(mesh: Mesh, side: MeshSide, end: MeshEnd, events: Pick<M
   if (!side.isPrimary || !end.isLocked || end.isPeerOutdated) return
   const isOfReplica = meshSideOn(mesh, end.peer)?.part === 'replica'
   const hasOther = side.ends.some((one) => one.connection === 'Connected' && looksUpToDate(meshSideOn(mesh, one.peer)))
-  if (mesh.hasReconnectRaces === true && side.part !== 'replica' && isOfReplica && hasOther) side.newGeneration ??= 'due'
+  if (mesh.hasReconnectRaces === true && side.part !== 'replica' && isOfReplica && hasOther && side.newGeneration !== 'lost')
+    side.newGeneration = 'due'
   if (side.isFrozen) return
   side.isFrozen = true
   // DRBD checks its own disk only at this moment.
@@ -221,7 +222,7 @@ const refuses = (writer: MeshSide, replica: MeshSide): boolean => writer.newGene
 function meetAsWriter(mesh: Mesh, writer: MeshSide, peer: MeshSide): void {
   if (writer.newGeneration !== 'due' || peer.part !== 'replica') return
   if (isIncomplete(peer) || peer.disk === 'Consistent') beginGeneration(mesh, writer)
-  else writer.newGeneration = undefined
+  else writer.newGeneration = 'cancelled'
 }
 
 /** Seen on DRBD 9.3.3: a diskless writer begins a generation that is due, even if no complete replica is there to learn of it. */

@@ -106,8 +106,11 @@ export interface MeshSide {
   isLeftOutdated?: boolean
   /** The source of a full copy. If the resync is interrupted, it continues from any other. */
   syncSource?: number | undefined
-  /** On a diskless writer. `due`: it lost a replica while it had another. `lost`: it has begun one that no complete replica has. */
-  newGeneration?: 'due' | 'lost' | undefined
+  /**
+   * On a diskless writer. `due`: it lost a replica while it had another. `lost`: it has begun one that no complete replica has.
+   * `cancelled`: a replica has returned since, so it keeps its generation even for one that is still away.
+   */
+  newGeneration?: 'due' | 'lost' | 'cancelled' | undefined
   /** `allow-two-primaries`, while its satellite is offline and has missed a change. */
   staleTwoPrimaries?: boolean | undefined
   hasQuorumOption: boolean
@@ -401,6 +404,8 @@ export function writeToMesh(mesh: Mesh, node: number, { passes, isLostFor, nowMs
   skipped = skipped.filter((one) => !mirrors.includes(one))
   for (const one of skipped) if (one.missesNextWrite === true) one.missedAtMs ??= nowMs
   for (const one of mesh.sides) one.missesNextWrite = false
+  const absent = side.ends.filter(({ connection, peer }) => connection !== 'Connected' && side.mirrors?.includes(peer))
+  if (side.newGeneration === 'cancelled' && absent.length > 0) side.leftOut ??= absent.map(({ peer }) => peer)
   if (side.leftOut !== undefined && mirrors.length > 0) {
     const pendingAt = mirrors.filter(({ node: one }) => side.mirrors?.includes(one))
     const due = mesh.sides.filter((one) => side.leftOut?.includes(one.node) || mirrors.includes(one))
