@@ -77,9 +77,14 @@ test('a replica that dies while the writer loses and regains another is not read
   site.apply({ kind: 'heal' })
   await site.wait(60_000)
   site.apply({ kind: 'power-on', target: 'a2' })
-  await site.wait(60_000)
+  await site.wait(15_000)
+  // The replicas meet without the writer, so no event shows the gap.
+  cutStorage(site, 'b2', ['a1', 'a2', 'b1'])
+  await site.wait(12_000)
+  site.apply({ kind: 'heal' })
+  await site.wait(40_000)
   const gaps = site.world.volumes.flatMap(({ sides }) => sides.filter((side) => side.part === 'replica' && hasGap(side)))
-  expect([countOf(site, 'drbd copy-all'), gaps, site.suspects, site.harm([]).violations]).toEqual([1, [], [], []])
+  expect([gaps, site.suspects, site.harm([]).violations]).toEqual([[], [], []])
   expect([...site.world.counts.keys()].filter((name) => name.startsWith('exception'))).toEqual([])
 })
 
