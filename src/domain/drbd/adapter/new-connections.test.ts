@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest'
+import { volumeWith } from '../../../../test/support/repair-readings.ts'
 import { drbdFixture, quietView } from '../../../../test/support/survivor-views.ts'
 import { planLoser } from '../plan/loser.ts'
 import type { Connection, Resource } from '../model.ts'
@@ -56,6 +57,16 @@ test('a diskless peer that has just become StandAlone may be deleted, so it is c
     [2_000, 'StandAlone'],
   ]
   expect([2_999, 3_000].map((atMs) => stepWith(true, [...closed, [atMs, 'StandAlone']]))).toEqual(['wait', 'run'])
+})
+
+test('so is any peer of a diskless Secondary, whose own resource may be going down', () => {
+  const isLeftAlone = (role: Resource['role']) => {
+    const connections = new NewConnections()
+    const read = (connectionState: Connection['connectionState']) =>
+      connections.mark([volumeWith({ a1: { connectionState } }, { disk: 'Diskless', role })], 0)[0]?.connections[0]?.isBeingSetUp
+    return [read('Connecting'), read('StandAlone')][1]
+  }
+  expect([isLeftAlone('Secondary'), isLeftAlone('Primary')]).toEqual([true, undefined])
 })
 
 test('a new connection to a diskless peer is dated until it has connected', () => {

@@ -4,9 +4,9 @@
  * An adjust is several commands: it creates a connection as StandAlone, and connects it a moment later. If the agent connects it in
  * between, the adjust fails. LINSTOR then restores an older resource file, which can leave the node without its volumes.
  *
- * `del-peer` also passes through StandAlone. If the agent connects at that moment, it waits for ever, and so does LINSTOR's satellite.
+ * `del-peer` and `down` also pass through StandAlone. If the agent connects at that moment, they wait for ever, and so does LINSTOR's satellite.
  */
-import { type Connection, isDisklessPeer, type Resource } from '../model.ts'
+import { type Connection, isDiskless, isDisklessPeer, type Resource } from '../model.ts'
 import { ADJUST_TIMEOUT_MS, DELETE_TIMEOUT_MS } from '../times.ts'
 
 interface Known {
@@ -27,7 +27,7 @@ export class NewConnections {
     const marked = resources.map((resource) => {
       const times = new Map<number, Known>()
       const connections = resource.connections.map((connection) => {
-        const after = knownAfter(known?.get(resource.name)?.get(connection.peerNodeId) ?? unknown, connection, nowMs)
+        const after = knownAfter(known?.get(resource.name)?.get(connection.peerNodeId) ?? unknown, resource, connection, nowMs)
         times.set(connection.peerNodeId, after)
         const { untilMs, createdAtMs } = after
         const dated = createdAtMs === undefined || !isDisklessPeer(connection) ? connection : { ...connection, createdAtMs }
@@ -41,11 +41,12 @@ export class NewConnections {
   }
 }
 
-function knownAfter(before: Known, connection: Connection, nowMs: number): Known {
+function knownAfter(before: Known, resource: Resource, connection: Connection, nowMs: number): Known {
   const { connectionState } = connection
   const createdAtMs = connectionState === 'Connected' ? undefined : before.createdAtMs
   if (connectionState !== 'StandAlone') return { untilMs: 'open', createdAtMs }
   if (before.untilMs !== 'open') return before
-  // LINSTOR deletes a diskless peer after every detach, while this agent waits to lock it again.
-  return { untilMs: isDisklessPeer(connection) ? nowMs + DELETE_TIMEOUT_MS : -Infinity, createdAtMs }
+  // LINSTOR deletes a diskless resource after every detach, on its node and on its peers.
+  const mayBeDeleted = isDisklessPeer(connection) || (isDiskless(resource) && resource.role === 'Secondary')
+  return { untilMs: mayBeDeleted ? nowMs + DELETE_TIMEOUT_MS : -Infinity, createdAtMs }
 }
