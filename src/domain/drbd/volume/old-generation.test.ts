@@ -35,6 +35,15 @@ test('a writer with three replicas leaves out an absent one if it has regained a
   expect([after({ losses: 1 }), after({}), after(AWAY)]).toEqual([['b2'], [], []])
 })
 
+test('so is one that it had left behind, if that has caught up meanwhile', () => {
+  const writer = (b1: End) => volumeWith({ a1: {}, b1, b2: AWAY }, { role: 'Primary', disk: 'Diskless' })
+  const after = (b2: Said[string], isFenced = false) => {
+    const reading = repairReading('a2', writer({ losses: 1 }), { said: { b2 }, isFenced: () => isFenced })
+    return nextMirrors({ peers: ['a1', 'b1'], hasLostAll: false }, reading, writer({})).leftOut
+  }
+  expect([after({}), after({ isOwnUpToDate: false }), after({}, true)]).toEqual([['b2'], [], []])
+})
+
 test('a replica that was Consistent just before its loss is left out too', () => {
   expect(leftOut(both, { a1: {}, b1: { peerDiskState: 'Consistent' } }, none, onlyA1)).toEqual(['b1'])
 })

@@ -43,7 +43,7 @@ function wasLost(peer: string, resource: Resource, lastWriting: Resource | undef
 /** @returns also the replicas without which the writer has resumed in the old generation. */
 export function nextMirrors(
   before: Mirrors | undefined,
-  { resource, nowMs }: RepairReading,
+  { resource, reportOf, isFenced, nowMs }: RepairReading,
   lastWriting: Resource | undefined,
 ): { readonly mirrors: Mirrors | undefined; readonly leftOut: readonly string[] } {
   if (resource.role !== 'Primary' || !isDiskless(resource)) return { mirrors: undefined, leftOut: [] }
@@ -56,8 +56,12 @@ export function nextMirrors(
     (hasDisk(one, 'Consistent') || hasDisk(one, 'Outdated'))
   const peers = resource.connections.filter((one) => isConnectedUpToDate(one) || isStill(one)).map(({ peer }) => peer)
   const resumedAtMs = hasLostAll ? nowMs : before?.resumedAtMs
-  const absent = before?.peers.filter((peer) => !isConnectedTo(resource, peer)) ?? []
-  const hasRegainedOne = before?.peers.some((peer) => !absent.includes(peer) && wasLost(peer, resource, lastWriting)) === true
+  const wasMirror = (peer: string): boolean => before?.peers.includes(peer) === true
+  const hasRegainedOne = before?.peers.some((peer) => isConnectedTo(resource, peer) && wasLost(peer, resource, lastWriting)) === true
+  // During the freeze, another replica can have resynced one that the writer had left behind.
+  const hasCaughtUp = (peer: string): boolean => !isFenced(peer) && reportOf(peer)?.ends[0]?.isOwnUpToDate === true
+  const names = new Set([...(before?.peers ?? []), ...resource.connections.map(({ peer }) => peer)])
+  const absent = [...names].filter((peer) => !isConnectedTo(resource, peer) && (wasMirror(peer) || hasCaughtUp(peer)))
   return { mirrors: { peers, hasLostAll: false, resumedAtMs }, leftOut: hasLostAll || hasRegainedOne ? absent : [] }
 }
 
