@@ -132,7 +132,7 @@ export const storageMutations: readonly ScenarioMutation[] = [
     edits: [
       edit(
         'domain/drbd/plan/next-step.ts#blockedConnections',
-        "resource.connections.filter(({ peer }) => held.has(peer) || unready.has(peer) || targetState(view, peer) === 'disconnected')",
+        "resource.connections.filter(({ peer }) => held.some((peers) => peers.has(peer)) || targetState(view, peer) === 'disconnected')",
         '[]',
       ),
     ],
