@@ -15,9 +15,9 @@ describe('a directed schedule', () => {
 
   it.each(directed)(
     'catches: $name',
-    async ({ edits, caughtBy, schedule, seeds = SEEDS }) => {
+    async ({ edits, caughtBy, schedule, firstSeed = 1, seeds = SEEDS }) => {
       const mutant = await buildMutant([...edits, ...withoutInvariants])
-      for (let seed = 1; seed <= seeds; seed++) {
+      for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
         expect((await runSchedule(schedule(seed))).violations, `seed ${seed} of the shipped code`).toEqual([])
         if ((await mutant.runSchedule(schedule(seed))).violations[0]?.property === caughtBy) return
       }

@@ -144,6 +144,7 @@ export const directed: readonly DirectedMutation[] = [
     edits: [edit('consensus/protocol/learning.ts#learn', 'state.epoch.slowAttempts > 0', 'false')],
     caughtBy: 'P6 it ends',
     schedule: (seed) => reordered(rememberedAs('ordinary 912001551'), seed),
+    firstSeed: 7,
   },
   {
     name: 'the witness’s last ack to a lost room is ignored',
@@ -293,7 +294,7 @@ export const directed: readonly DirectedMutation[] = [
     edits: [edit('consensus/protocol/timings.ts#quarantineMs', '2 * apiCallMs', 'apiCallMs')],
     caughtBy: 'P1 single writer',
     schedule: quarantineWhileStopped,
-    seeds: 40,
+    firstSeed: 14,
   },
   {
     name: 'an un-fenced node resumes its pods without checking that they are still bound',

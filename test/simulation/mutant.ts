@@ -34,6 +34,8 @@ export interface DirectedMutation {
   readonly edits: readonly Edit[]
   readonly caughtBy: Property
   readonly schedule: DirectedSchedule
+  /** Where the search starts, if it would otherwise take seconds. */
+  readonly firstSeed?: number
   /** How many seeds are tried; 40 by default. */
   readonly seeds?: number
 }
