@@ -19,7 +19,7 @@ case $verb in
     ulimit -c 0
     # The previous kernel may still hold the tap device for a moment.
     while [[ $(ip link show "$node") != *NO-CARRIER* ]] && ((SECONDS < 10)); do sleep 0.1; done
-    TMPDIR=/dev/shm setsid taskset --cpu-list "$cpu" linux.uml $kernel_arguments </dev/null >>"$folder/kernel.log" 2>&1 &
+    TMPDIR=/dev/shm setsid taskset --cpu-list "$cpu" env LD_PRELOAD="$preload" linux.uml $kernel_arguments </dev/null >>"$folder/kernel.log" 2>&1 &
     guest=$!
     echo $guest >"$folder/guest.pid"
     # A guest that loses its power while it boots is no error.

@@ -57,6 +57,8 @@ export interface GuestImage {
   readonly initrd: string
   /** guest/remote.c */
   readonly remote: string
+  /** guest/xstate.c */
+  readonly preload: string
   /** A backing disk that replaces a failed one. */
   readonly blankDisk: Buffer
   /** A backing disk of a new volume. All have the same data generation, so there is no initial sync. */
@@ -70,6 +72,8 @@ export async function buildGuestImage(drbd: string, directory: string): Promise<
     mkdirSync(join(root, folder), { recursive: true })
   const remote = join(root, 'bin/remote')
   await run('gcc', ['-O1', '-static', '-pthread', '-o', remote, join(import.meta.dirname, 'guest/remote.c')])
+  const preload = join(directory, 'xstate.so')
+  await run('gcc', ['-O1', '-shared', '-fPIC', '-Wl,-z,now', '-o', preload, join(import.meta.dirname, 'guest/xstate.c')])
   copyFileSync(join(import.meta.dirname, 'guest/init'), join(root, 'init'))
   for (const program of [pathOf('busybox'), ...DRBD_PROGRAMS.map((name) => join(drbd, name))]) install(root, program)
   install(root, join(drbd, existsSync(join(drbd, 'agent-drbdsetup')) ? 'agent-drbdsetup' : 'drbdsetup'), 'agent-drbdsetup')
@@ -85,7 +89,7 @@ export async function buildGuestImage(drbd: string, directory: string): Promise<
     run(join(drbd, 'drbdmeta'), ['--force', '-', 'v09', disk, 'internal', ...words]).then(() => readFileSync(disk))
   writeFileSync(disk, Buffer.alloc(DATA_BYTES + METADATA_BYTES))
   const blankDisk = await drbdmeta('create-md', '7')
-  return { initrd, remote, blankDisk, firstDisk: await drbdmeta('set-gi', '1111111111111110:0:0:0:1:1', '--node-id=0') }
+  return { initrd, remote, preload, blankDisk, firstDisk: await drbdmeta('set-gi', '1111111111111110:0:0:0:1:1', '--node-id=0') }
 }
 
 const volumesOn = (node: NodeName): readonly Volume[] => VOLUMES.filter(({ replicas }) => replicas.includes(node))
@@ -113,6 +117,7 @@ export class Guests {
       ]
       const variables = {
         remote: image.remote,
+        preload: image.preload,
         address: addressOf(node),
         cpu: CPUS[indexOf(node) % CPUS.length],
         kernel_arguments: kernelArguments.join(' '),
