@@ -153,6 +153,19 @@ test('an operator can choose a third replica if DRBD has left marks between the 
   expect([alarmsOf(site), site.world.counts.get('drbd copy-all'), site.harm([]).violations]).toEqual([[], 2, []])
 })
 
+test('an operator can choose a replica if only its peer knows of a difference whose marks are erased', async () => {
+  const site = await siteWithVmOn('b2')
+  const [mesh, side, end] = endOf(site, 'b1', 'a1')
+  signalOn(mesh, side, end, 'verified')
+  end.marks = 16
+  await site.wait(20_000)
+  endOf(site, 'b1', 'a1')[2].marks = 0
+  await site.wait(10_000)
+  expect([alarmsOf(site), nodeOf(site, 'a1').storage?.runtime.useReplica('vm0', 'ada').isAccepted]).toEqual([['replicas-differ'], true])
+  await site.wait(20_000)
+  expect([alarmsOf(site), site.world.counts.get('drbd copy-all'), site.harm([]).violations]).toEqual([[], 1, []])
+})
+
 test('if an operator chooses both of two replicas that differ, the next choice decides', async () => {
   const site = await afterVerify()
   const choose = (name: string) => nodeOf(site, name).storage?.runtime.useReplica('vm0', 'ada')

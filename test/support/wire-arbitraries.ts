@@ -38,6 +38,7 @@ const repair = fc.record(
     hasMissedNothing: yes,
     isPaused: yes,
     isUnready: yes,
+    isDiffering: yes,
     priority: fc.integer(),
   },
   { requiredKeys: [] },

@@ -303,6 +303,7 @@ function writeRepair(out: ByteWriter, { repair = {}, resync }: StorageEntry): vo
       priority !== undefined,
       repair.isPaused === true,
       repair.isUnready === true,
+      repair.isDiffering === true,
     ),
   )
   if (priority !== undefined) out.real(priority)
@@ -322,6 +323,7 @@ function readRepair(from: ByteReader): Pick<StorageEntry, 'repair' | 'resync'> {
     ...(flag(8) && { isIncomplete: true }),
     ...(flag(10) && { isPaused: true }),
     ...(flag(11) && { isUnready: true }),
+    ...(flag(12) && { isDiffering: true }),
     ...(flag(9) && { priority: from.real() }),
   }
   if (!flag(7)) return { repair }

@@ -56,6 +56,8 @@ export interface StorageEntry {
     readonly isChosen?: true
     /** Both are UpToDate, but blocks are marked for the peer, or a write of this node hangs. */
     readonly hasMarks?: true
+    /** The two replicas are known to differ, even if a reconnect has erased the marks. */
+    readonly isDiffering?: true
     /** This writer lost the peer, has it again, and has acknowledged no write in between. */
     readonly hasMissedNothing?: true
     /** Resyncs with the peer are paused at this end. */

@@ -152,6 +152,7 @@ function repairFields(replica: OwnReplica, peer: string, connection: Connection 
     ...(accusation && { accusation: accusation.need }),
     ...((accusation?.isChosen ?? overruled?.includes(peer)) === true && { isChosen: true }),
     ...(isInSync && (markedKib(connection) > 0 || waiting?.isHanging === true) && { hasMarks: true }),
+    ...(saved.differing?.has(peer) === true && { isDiffering: true }),
     ...(isInSync &&
       resource.role === 'Primary' &&
       !waiting &&

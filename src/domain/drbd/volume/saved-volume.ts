@@ -159,19 +159,19 @@ export function afterReading(
   return ended.length === 0 ? undefined : { touched: withoutPeers(touched, ended), unlocked: withoutPeers(unlocked, ended) }
 }
 
-/** Nothing shows which replica has every write. DRBD may hold the marks of a difference only on a peer that is in sync with this replica. */
+/** Nothing shows which replica has every write. A difference may be known only to a peer that is in sync with this replica. */
 export function isInDispute(
   { suspicion, differing }: SavedVolume,
   resource: Resource,
   reportOf: (peer: string) => readonly StorageEntry[],
 ): boolean {
   // A Primary also reports a write that hangs.
-  const hasMarks = ({ peer }: Connection): boolean =>
-    reportOf(peer).some(({ isPrimary, repair }) => !isPrimary && repair?.hasMarks === true)
-  const isMarkedOnPeer = hasDisk(resource, 'UpToDate') && resource.connections.filter(isConnectedUpToDate).some(hasMarks)
+  const knowsDifference = ({ peer }: Connection): boolean =>
+    reportOf(peer).some(({ isPrimary, repair }) => repair?.isDiffering === true || (!isPrimary && repair?.hasMarks === true))
+  const isKnownToPeer = hasDisk(resource, 'UpToDate') && resource.connections.filter(isConnectedUpToDate).some(knowsDifference)
   // An old difference says nothing about what was written since.
   const isBehind = resource.connections.some((one) => !isConnectedUpToDate(one) && reportOf(one.peer).some(isCurrentReplica))
-  return suspicion !== undefined || (differing !== undefined && !isBehind) || isMarkedOnPeer
+  return suspicion !== undefined || (differing !== undefined && !isBehind) || isKnownToPeer
 }
 
 /** An operator accepts the replica as it is. After a dispute, the other replicas need a full copy. */
