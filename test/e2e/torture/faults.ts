@@ -1,12 +1,9 @@
 /** Causes the faults of a schedule. They overlap, so a link or a node returns when its last fault ends. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { DEMO_NAMESPACE } from '../../../src/testbed/stand-ins/cluster/fixtures.ts'
-import { readAll } from '../../../src/testbed/stand-ins/cluster/objects.ts'
 import type { DemoNode } from '../../../src/testbed/stand-ins/nodes/node.ts'
 import { stretched } from '../../support/timing.ts'
 import { type NodeName, type Volume, volumeNamed } from './layout.ts'
-import { migratingVms } from './linstor.ts'
-import { isComplete } from './operator.ts'
+import { isComplete, migrate } from './operator.ts'
 import { readDrbd } from './recovery.ts'
 import type { Fault, Link } from './schedule.ts'
 import type { Site } from './site.ts'
@@ -50,7 +47,7 @@ export class Faults {
         return onEach(fault.volumes, async (name) => this.#replaceDisk(fault.node, volumeNamed(name)))
       case 'migration':
       default:
-        return onEach(fault.volumes, (name) => this.#migrate(name))
+        return onEach(fault.volumes, (name) => migrate(this.#site, name))
     }
   }
 
@@ -113,16 +110,5 @@ export class Faults {
       return true
     }
     return linstor.whileDetached(node, volume, replace).finally(() => this.#hold(`${node} ${volume.name}`, -1))
-  }
-
-  #migrate(vmiName: string): boolean {
-    const { store } = this.#site
-    const isRunning = readAll(store, 'virtualmachineinstances').some(
-      ({ metadata, status }) => metadata.name === vmiName && status?.phase === 'Running',
-    )
-    if (!isRunning || migratingVms(store).has(vmiName)) return false
-    const metadata = { generateName: `${vmiName}-`, namespace: DEMO_NAMESPACE }
-    store.create('virtualmachineinstancemigrations', { metadata, spec: { vmiName } })
-    return true
   }
 }

@@ -6,21 +6,25 @@ import { readStatus } from '../../../src/app/agent/requests/client.ts'
 import { UNFENCE_ANNOTATION } from '../../../src/domain/failover/fence/names.ts'
 import type { AgentStatus } from '../../../src/testbed/demo/run/progress.ts'
 import { DEMO_NAMESPACE } from '../../../src/testbed/stand-ins/cluster/fixtures.ts'
-import { amend } from '../../../src/testbed/stand-ins/cluster/objects.ts'
+import { amend, readAll } from '../../../src/testbed/stand-ins/cluster/objects.ts'
 import { stretched } from '../../support/timing.ts'
 import { run } from '../pod/image/run.ts'
 import { missingWrites } from './judge.ts'
 import type { NodeName, Volume } from './layout.ts'
+import { migratingVms } from './linstor.ts'
 import type { Site } from './site.ts'
 
 const RESTART_MS = 10_000
 const ABOUT_DATA = new Set(['replica-skipped', 'replicas-differ'])
 
-/** The volumes of which an agent says that a replica may be stale. */
-export async function doubtedVolumes({ nodes }: Site): Promise<ReadonlySet<string>> {
-  const statuses = await Promise.all(nodes.map(async ({ paths }) => readStatus(paths.agentState, stretched(5_000)).catch(() => undefined)))
-  const alarms = (statuses as readonly (AgentStatus | undefined)[]).flatMap((status) => status?.storage.alarms ?? [])
-  return new Set(alarms.filter(({ kind }) => ABOUT_DATA.has(kind)).map(({ resource }) => resource))
+/** For each volume of which an agent says that a replica may be stale: the nodes whose own agent calls it suspect. */
+export async function doubtedVolumes({ nodes }: Site): Promise<ReadonlyMap<string, readonly string[]>> {
+  const alarmsOf = async ({ name, paths }: Site['nodes'][number]) => {
+    const status = (await readStatus(paths.agentState, stretched(5_000)).catch(() => undefined)) as AgentStatus | undefined
+    return (status?.storage.alarms ?? []).filter(({ kind }) => ABOUT_DATA.has(kind)).map((alarm) => ({ ...alarm, node: name }))
+  }
+  const byVolume = Map.groupBy((await Promise.all(nodes.map(alarmsOf))).flat(), ({ resource }) => resource)
+  return new Map([...byVolume].map(([name, alarms]) => [name, alarms.filter(({ node, peer }) => node === peer).map(({ node }) => node)]))
 }
 
 /** Whether this backing disk has every acknowledged write. */
@@ -29,9 +33,23 @@ export function isComplete({ guests, history }: Site, volume: Volume, node: Node
   return missingWrites(history.of(volume.name), { beganAtMs, stamps: new Map([[node, stamps.get(node) ?? []]]) }).length === 0
 }
 
-/** This operator always knows which replica is complete, and chooses none if none is. */
-export async function chooseReplica(site: Site, volume: Volume): Promise<void> {
+/** @returns false if the VM does not run, or is migrating already */
+export function migrate({ store }: Site, vmiName: string): boolean {
+  const isRunning = readAll(store, 'virtualmachineinstances').some(
+    ({ metadata, status }) => metadata.name === vmiName && status?.phase === 'Running',
+  )
+  if (!isRunning || migratingVms(store).has(vmiName)) return false
+  const metadata = { generateName: `${vmiName}-`, namespace: DEMO_NAMESPACE }
+  store.create('virtualmachineinstancemigrations', { metadata, spec: { vmiName } })
+  return true
+}
+
+/** Follows "A suspect replica" in docs/drbd-repairs.md. This operator always knows which replica is complete, and chooses none if none is. */
+export async function settleDoubt(site: Site, volume: Volume): Promise<void> {
   const writer = site.history.of(volume.name).at(-1)?.node
+  const suspects = (await doubtedVolumes(site)).get(volume.name) ?? []
+  if (suspects.some((node) => node === writer) && suspects.length < volume.replicas.length && migrate(site, volume.name))
+    return site.note(`migrating ${volume.name} off its suspect replica on ${writer}`)
   const complete = volume.replicas.filter((node) => isComplete(site, volume, node))
   const kept = complete.find((node) => node === writer) ?? complete[0]
   if (kept === undefined) return

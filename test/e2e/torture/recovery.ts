@@ -7,7 +7,7 @@ import { monotonicMs } from '../../../src/testbed/stand-ins/storage/replica.ts'
 import { stretched } from '../../support/timing.ts'
 import { judgeDisks, judgeHistory, lostWrites, type Violation } from './judge.ts'
 import { type NodeName, NODES, type Volume, VOLUMES, wakeFileOf } from './layout.ts'
-import { chooseReplica, doubtedVolumes, reconnect, restartVm, unfence } from './operator.ts'
+import { doubtedVolumes, reconnect, restartVm, settleDoubt, unfence } from './operator.ts'
 import { HISTORY_FILE, type Site } from './site.ts'
 
 /** Counted from the last repair, or from the last start or end of a resync. */
@@ -123,7 +123,7 @@ async function untilRecovered(site: Site, print: (line: string) => void): Promis
     for (const volume of VOLUMES) if (!problems.has(volume) || leftMs < stretched(4 * RUNNING_MS)) writeFileSync(wakeFile(volume), '')
     const failures: readonly Failure[] = [
       ...VOLUMES.flatMap((volume) => judgeVolume(site, volume, problems.get(volume)).map((one) => ({ ...one, volume: volume.name }))),
-      ...[...doubted].map((volume) => ({ kind: 'lasting alarm' as const, atMs: nowMs, text: 'an agent doubts a replica', volume })),
+      ...[...doubted.keys()].map((volume) => ({ kind: 'lasting alarm' as const, atMs: nowMs, text: 'an agent doubts a replica', volume })),
       ...fencedNodes(site).map((node) => ({ kind: 'no recovery' as const, atMs: nowMs, text: 'it is still fenced', volume: node })),
     ]
     if (failures.length === 0 || leftMs < 0) {
@@ -139,7 +139,7 @@ async function untilRecovered(site: Site, print: (line: string) => void): Promis
 async function intervene(site: Site, { volume: name, kind }: Failure): Promise<void> {
   const volume = VOLUMES.find((one) => one.name === name)
   if (volume === undefined) return unfence(site, name)
-  if (kind === 'lasting alarm') return chooseReplica(site, volume)
+  if (kind === 'lasting alarm') return settleDoubt(site, volume)
   if (!isWriting(site, volume)) await restartVm(site, volume)
   return reconnect(site, volume, isWriting(site, volume))
 }
