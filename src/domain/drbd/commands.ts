@@ -9,7 +9,8 @@ interface ToPeer {
 /**
  * - `disconnect-force`: go StandAlone without notifying the peer.
  * - `disconnect`: outdates this replica and lets the peer continue. Only a node that shuts down uses it.
- * - `take` / `release`: become Primary without writing, and Secondary again.
+ * - `take` / `release`: become Primary without writing, and Secondary again. `mayWait`: no other node waits for it.
+ * - `new-generation`: starts the data generation that a Primary would start with its first write. It also thaws the resource.
  * - `connect` with `isGivingUp`: discards writes that only this replica has, even if they are newer.
  * - `unlock` / `relock`: set fencing to `dont-care` / `resource-and-stonith` on one connection.
  * - `resume-io`: thaws the whole resource. On a device that is not suspended it starts a new data generation, which can lose writes.
@@ -23,7 +24,8 @@ interface ToPeer {
 export type DrbdCommand =
   | ({ readonly kind: 'disconnect-force' } & ToPeer)
   | ({ readonly kind: 'disconnect' } & ToPeer)
-  | { readonly kind: 'take' | 'release'; readonly resource: string }
+  | { readonly kind: 'take' | 'release'; readonly resource: string; readonly mayWait?: true }
+  | { readonly kind: 'new-generation'; readonly resource: string; readonly minors: readonly number[] }
   | ({ readonly kind: 'unlock' } & ToPeer)
   | ({ readonly kind: 'relock' } & ToPeer)
   | ({ readonly kind: 'connect'; readonly isGivingUp?: boolean } & ToPeer)
@@ -71,6 +73,8 @@ export function commandLine(command: DrbdCommand): readonly string[] {
       ]
     case 'resume-io':
       return ['resume-io', String(command.minor)]
+    case 'new-generation':
+      return ['resume-io', String(command.minors[0])]
     case 'quorum-off':
       return ['resource-options', command.resource, '--quorum=off']
     case 'quorum-back':
@@ -81,9 +85,11 @@ export function commandLine(command: DrbdCommand): readonly string[] {
   }
 }
 
-/** drbdsetup copies or pauses one volume per run. */
-export const commandLines = (command: DrbdCommand): readonly (readonly string[])[] =>
-  'volumes' in command ? command.volumes.map((volume) => commandLine({ ...command, volumes: [volume] })) : [commandLine(command)]
+/** drbdsetup copies, pauses or renews one volume per run. */
+export function commandLines(command: DrbdCommand): readonly (readonly string[])[] {
+  if ('minors' in command) return command.minors.map((minor) => commandLine({ ...command, minors: [minor] }))
+  return 'volumes' in command ? command.volumes.map((volume) => commandLine({ ...command, volumes: [volume] })) : [commandLine(command)]
+}
 
 /** A planner names one step at a time, because the state is read again after each command. */
 export type NextStep<Command extends DrbdCommand = DrbdCommand> =

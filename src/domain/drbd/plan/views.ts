@@ -66,6 +66,8 @@ export interface PlanFacts {
   readonly ordered: ReadonlySet<string>
   /** This agent has killed the volume's pods, and their writes still wait (frozen-writers.ts). */
   readonly isKilled: boolean
+  /** See new-generation.ts. */
+  readonly isNewGenerationDue: boolean
   /** See `HoldFacts`. */
   readonly hasFirewall: boolean
   /** Whether the last command for a resource failed. */
@@ -99,6 +101,11 @@ export function connectionView(facts: PlanFacts, membership: Membership, resourc
   const demoted = killed.filter((node) => isIdle(facts, membership, name, node))
   const mayRejoin = (node: NodeId): boolean =>
     (demoted.includes(node) && (isFenced || mayBeRead(facts, membership, resource, node))) || isInGrace(facts, resource, node)
+  // DRBD outdates a replica that reaches a Primary only through another node.
+  const isApartFromWriters = (node: NodeId): boolean =>
+    reportOn(facts, membership, name, node)?.every(
+      ({ peer, isConnected }) => !isConnected || !fenced.has(peer) || demoted.includes(peer as NodeId),
+    ) === true
   const { touched } = saved
   const isUnreadable = (node: NodeId): boolean =>
     touched.has(node) && !facts.ordered.has(node) && isAway(resource, node) && !mayBeRead(facts, membership, resource, node)
@@ -108,7 +115,7 @@ export function connectionView(facts: PlanFacts, membership: Membership, resourc
     members,
     fenced,
     rejoining: setOf(killed.filter(mayRejoin)),
-    confirmedSecondary: new Set([...demoted, ...unfenced]),
+    confirmedSecondary: new Set([...demoted.filter(isApartFromWriters), ...unfenced]),
     unreadable: setOf(unfenced.filter(isUnreadable)),
     held: holdOf(facts, membership, resource),
     touched,

@@ -28,6 +28,7 @@ import {
 import { afterApproval, afterLostWrites, afterReading, isInDispute, mayTrustReplica } from '../volume/saved-volume.ts'
 import { currentReplicas, goodReplicas, type StorageFacts, storageProof } from '../site/storage-proof.ts'
 import { unreadyReplicas } from '../plan/hold.ts'
+import { nextNewGeneration } from '../plan/new-generation.ts'
 import { type PlanFacts, reportOn, verdictOf } from '../plan/views.ts'
 import { readAtMsOf } from '../adapter/snapshot.ts'
 import { takeTurnToCopy, takeTurnToReconnect } from './copy-turns.ts'
@@ -99,6 +100,7 @@ export class VolumeReview {
       isCurrent: now && isStillCurrent(verdict, now, this.#self),
       isNeverFenced: state.epoch.own?.lastFence === 0,
     })
+    volume.newGeneration = nextNewGeneration(volume.newGeneration, saved, state.epoch.fences)
     const isUnfenced = (peer: string): boolean => !state.epoch.fences.has(peer as NodeId)
     // A peer may connect just before it is disconnected, and must then keep its mark.
     volumes.change(
@@ -251,6 +253,7 @@ export class VolumeReview {
       isInUse: () => hasPod(volume.name) || volume.mayBeOpen(volume.resource, nowMs()),
       tried: volume.tried(nowMs()),
       ordered: volume.ordered,
+      isNewGenerationDue: volume.newGeneration?.isDue === true,
       isKilled: volume.kill === 'done',
       hasFirewall: hasFirewall(host.facts()),
       hasFailed: volume.failure !== undefined,

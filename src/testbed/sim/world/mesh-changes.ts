@@ -80,11 +80,38 @@ export function runMeshCommand(mesh: Mesh, side: MeshSide, command: DrbdCommand,
       if (!mayOpenMesh(mesh, side.node)) return false
       openMesh(mesh, side.node)
       return true
+    case 'new-generation':
+      if (side.isPrimary) startGeneration(mesh, side)
+      return runMeshCommand(mesh, side, { kind: 'resume-io', resource: mesh.name, minor: mesh.minor }, nowMs)
     case 'release':
     case 'secondary-force':
     default:
+      if (side.isHanging && mesh.hasReconnectRaces === true) leaveUnsharedWrite(mesh, side)
       closeMesh(mesh, side.node)
       return true
+  }
+}
+
+const mirrorsOf = (mesh: Mesh, side: MeshSide): readonly MeshSide[] =>
+  [side, ...linkedPeers(mesh, side)].filter(({ disk }) => disk === 'UpToDate')
+
+/** The model has no generation without a write, so this one is a write that nobody has acknowledged. */
+function startGeneration(mesh: Mesh, side: MeshSide): void {
+  const { claim, head } = side
+  const written: Write = { depth: 1 + Math.max(head?.depth ?? 0, claim?.depth ?? 0), before: head }
+  const next = head === claim ? written : { ...written, before: claim, of: written }
+  for (const one of mirrorsOf(mesh, side).filter((mirror) => mirror.claim === claim)) {
+    one.head = one.head === head ? written : { ...written, before: one.head, of: written }
+    one.claim = next
+  }
+}
+
+/** Seen on DRBD 9.3.3: the write that hung stays on the replicas that the writer still had. They mark it when the writer is demoted. */
+function leaveUnsharedWrite(mesh: Mesh, writer: MeshSide): void {
+  for (const side of mirrorsOf(mesh, writer)) {
+    const away = side.ends.filter(({ peer, connection }) => connection !== 'Connected' && meshSideOn(mesh, peer)?.part === 'replica')
+    for (const end of away) end.marks += 1
+    if (away.length > 0) side.unsharedWrite ??= 'marked'
   }
 }
 
@@ -176,6 +203,7 @@ export function copyAnew(mesh: Mesh, node: number, untilMs: number): void {
   if (side?.part !== 'replica') return
   side.head = undefined
   side.claim = undefined
+  side.unsharedWrite = undefined
   side.isCopyDue = true
   becomeTarget(mesh, side, untilMs)
 }

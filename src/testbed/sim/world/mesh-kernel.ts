@@ -131,6 +131,7 @@ function loseWriter(mesh: Mesh, side: MeshSide): void {
 
 function clearMarks(a: MeshSide, b: MeshSide): void {
   for (const side of [a, b]) if (hasGap(side)) side.isGapUnmarked = true
+  if (!a.unsharedWrite || !b.unsharedWrite) for (const side of [a, b]) side.unsharedWrite &&= 'unmarked'
   for (const end of [endTo(a, b.node), endTo(b, a.node)]) if (end) end.marks = 0
 }
 
@@ -356,6 +357,7 @@ function copyMarked(side: MeshSide, source: MeshSide): void {
   } else if (head && head.depth > (side.head?.depth ?? 0)) side.head = { depth: head.depth, before: side.head, of: head.of ?? head }
   side.isGapHidden = keepsGap || source.isGapHidden || hasGap(source)
   side.isGapUnmarked = false
+  if (side.unsharedWrite !== 'unmarked') side.unsharedWrite = undefined
   side.claim = source.claim
   side.resyncs += 1
   side.syncSource = undefined

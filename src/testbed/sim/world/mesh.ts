@@ -64,6 +64,8 @@ export interface MeshSide {
   isGapHidden: boolean
   /** DRBD has erased the marks of its gap, so only a full copy closes it. */
   isGapUnmarked?: boolean
+  /** It has a write that was never acknowledged, and that another replica lacks. Once `unmarked`, only a full copy undoes that. */
+  unsharedWrite?: 'marked' | 'unmarked' | undefined
   /** When it first missed a write of its own generation. A resync ends that. */
   missedAtMs?: number | undefined
   /** On a diskless writer that resumed after it had lost all replicas: those of its generation that it does not write to yet. */

@@ -1,0 +1,44 @@
+/** The link returns after a fence, and before the VMs have restarted. */
+import { expect, test } from 'vitest'
+import { meshSideOn } from '../../src/testbed/sim/world/mesh.ts'
+import { Site } from '../bench/site-life/site.ts'
+
+/** Without the API server, no VM restarts. */
+async function afterFence(home: string, replicas: readonly string[]): Promise<Site> {
+  const volumes = Array.from({ length: 4 }, () => ({ home, replicas }))
+  const site = new Site({ seed: 1, nodesOfRooms: [2, 2], hasReconnectRaces: true, volumes })
+  await site.wait(10_000)
+  site.beginEvent()
+  for (const from of ['a', 'b']) site.apply({ kind: 'cut', from, to: 'api', isOneWay: false })
+  site.apply({ kind: 'cut', from: 'a', to: 'b', isOneWay: false })
+  await site.wait(8_000)
+  return site
+}
+
+const unsharedWrites = ({ world }: Site): number =>
+  world.volumes.flatMap(({ sides }) => sides).filter(({ unsharedWrite }) => unsharedWrite !== undefined).length
+
+test.each([
+  ['a diskless writer', 'b2', ['a1', 'b1']],
+  ['a writer with a disk', 'b1', ['a1', 'b1']],
+  ['two surviving replicas', 'b2', ['a1', 'a2', 'b1']],
+  ['two fenced replicas', 'b1', ['a1', 'b1', 'b2']],
+])('with %s, the writes that were in flight are undone without a full copy', async (_, home, replicas) => {
+  const site = await afterFence(home, replicas)
+  site.apply({ kind: 'heal', between: ['a', 'b'] })
+  await site.wait(1_000)
+  const before = unsharedWrites(site)
+  await site.wait(20_000)
+  expect([before > 0, unsharedWrites(site), site.suspects]).toEqual([true, 0, []])
+  site.apply({ kind: 'heal' })
+  await site.wait(60_000)
+  expect(site.harm([])).toMatchObject({ violations: [], down: 0, copiedKib: 0 })
+})
+
+test('a fenced replica stays out while it is connected to a frozen writer', async () => {
+  const site = await afterFence('b2', ['a1', 'b1'])
+  site.apply({ kind: 'stop', target: 'b2', forMs: 10_000 })
+  site.apply({ kind: 'heal', between: ['a', 'b'] })
+  await site.wait(5_000)
+  expect(site.world.volumes.map((volume) => meshSideOn(volume, 0)?.disk)).toEqual(Array.from({ length: 4 }, () => 'UpToDate'))
+})
