@@ -59,6 +59,12 @@ describe('a peer is accused', () => {
     expect([afterAbsence({}, WRITER), afterAbsence({ role: 'Primary' }, { ...WRITER, peerRole: 'Secondary' })]).toEqual(['full', undefined])
   })
 
+  test('in full beside a third replica only by a writer with a disk, which no resync can bypass', () => {
+    const afterAbsence = (own: Parameters<typeof volumeWith>[1]) =>
+      need(withB1({}, own, {}), { previous: withB1({ ...AWAY, outOfSyncKib: 4 }, own, {}) }, { awaitingResync: new Set(['b1']) })
+    expect([afterAbsence({ role: 'Primary' }), afterAbsence({})]).toEqual(['full', undefined])
+  })
+
   test('in full if a new agent found it Outdated beside marks, and it became UpToDate without a resync', () => {
     const outdated = withB1({ peerDiskState: 'Outdated', outOfSyncKib: 4 })
     const after = (previous: Resource | undefined) => need(healthy, { previous: outdated }, next(outdated, { previous }))
