@@ -86,3 +86,9 @@ test('a replica that differed is not in dispute while it is cut off from a curre
   const disputes = (b1: End) => isInDispute({ ...NEW_VOLUME, differing: new Set(['b1']) }, volumeWith({ b1 }), () => [storageEntry('a1')])
   expect([disputes({}), disputes(AWAY)]).toEqual([true, false])
 })
+
+test('a difference that a peer knows of is no dispute while this replica is cut off from a current one', () => {
+  const reportOf = (peer: string) => [storageEntry('a1', peer === 'a2' ? { repair: { isDiffering: true } } : {})]
+  const disputes = (b1: End) => isInDispute(NEW_VOLUME, volumeWith({ a2: {}, b1 }), reportOf)
+  expect([disputes({}), disputes(AWAY)]).toEqual([true, false])
+})

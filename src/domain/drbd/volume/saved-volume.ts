@@ -171,7 +171,7 @@ export function isInDispute(
   const isKnownToPeer = hasDisk(resource, 'UpToDate') && resource.connections.filter(isConnectedUpToDate).some(knowsDifference)
   // An old difference says nothing about what was written since.
   const isBehind = resource.connections.some((one) => !isConnectedUpToDate(one) && reportOf(one.peer).some(isCurrentReplica))
-  return suspicion !== undefined || (differing !== undefined && !isBehind) || isKnownToPeer
+  return suspicion !== undefined || (!isBehind && (differing !== undefined || isKnownToPeer))
 }
 
 /** An operator accepts the replica as it is. After a dispute, the other replicas need a full copy. */
