@@ -1,6 +1,6 @@
 /** The link returns after a fence, and before the VMs have restarted. */
 import { expect, test } from 'vitest'
-import { meshSideOn } from '../../src/testbed/sim/world/mesh.ts'
+import { endTo, type Mesh, type MeshSide, meshSideOn } from '../../src/testbed/sim/world/mesh.ts'
 import { Site } from '../bench/site-life/site.ts'
 
 /** Without the API server, no VM restarts. */
@@ -41,4 +41,21 @@ test('a fenced replica stays out while it is connected to a frozen writer', asyn
   site.apply({ kind: 'heal', between: ['a', 'b'] })
   await site.wait(5_000)
   expect(site.world.volumes.map((volume) => meshSideOn(volume, 0)?.disk)).toEqual(Array.from({ length: 4 }, () => 'UpToDate'))
+})
+
+test('a fenced replica stays out until the surviving writer is thawed', async () => {
+  const volumes = [{ home: 'a2', replicas: ['a1', 'b1'] }]
+  const site = new Site({ seed: 1, nodesOfRooms: [2, 2], hasReconnectRaces: true, volumes })
+  await site.wait(10_000)
+  const volume = site.world.volumes[0] as Mesh
+  const [a1, a2, b1] = [0, 1, 2]
+  site.apply({ kind: 'cut', from: 'a', to: 'b', isOneWay: false })
+  while (site.members.every(({ standing }) => standing !== 'fenced')) await site.world.timeline.runUntil(site.world.timeline.nowMs + 5)
+  Object.assign(site.world.nodes[a2] ?? {}, { stuckReadsUntilMs: site.world.timeline.nowMs + 4_000 })
+  site.apply({ kind: 'heal' })
+  const state = () => [meshSideOn(volume, a2)?.isFrozen, endTo(meshSideOn(volume, a1) as MeshSide, b1)?.connection]
+  await site.wait(3_500)
+  expect(state()).toEqual([true, 'StandAlone'])
+  await site.wait(3_500)
+  expect(state()).toEqual([false, 'Connected'])
 })

@@ -89,3 +89,6 @@ export const IDLE_RESYNC_MS = 600_000
 
 /** An unchanged, healthy volume is at rest after this time. More than any time for which a rule waits on such a volume; each review costs CPU. */
 export const AT_REST_AFTER_MS = 12_000
+
+/** How long after a new epoch a fenced replica waits for the survivors' new data generation. It must end before a node is un-fenced. */
+export const MAX_GENERATION_WAIT_MS = 10_000

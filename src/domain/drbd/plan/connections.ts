@@ -18,7 +18,7 @@ export interface ConnectionView {
   readonly unreadable: ReadonlySet<string>
   /** Peers that must not connect before the writer has a complete replica (hold.ts). */
   readonly held: ReadonlySet<string>
-  /** Nodes that cannot be a frozen Primary from before a fence, nor be connected to one. */
+  /** Nodes that cannot be a frozen Primary from before a fence. */
   readonly confirmedSecondary: ReadonlySet<string>
   /** Peers that this agent has disconnected by force or unlocked. */
   readonly touched: ReadonlySet<string>

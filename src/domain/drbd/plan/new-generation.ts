@@ -2,11 +2,13 @@
  * A survivor starts a new data generation before a fenced replica returns (docs/protocol/freeze-mode.md, "A new data generation"). Pure.
  *
  * The writes that were in flight at the fence are on some replicas only. DRBD undoes them if the generations differ. Otherwise it erases
- * their marks, or begins a resync that hangs. A restarted VM starts a generation with its first write, but the link can return earlier.
+ * their marks, or begins a resync that hangs. A surviving writer starts a generation when it is thawed, and a restarted VM with its first
+ * write. The link can return before either.
  */
 import type { StorageEntry } from '../../../consensus/wire/storage-report.ts'
 import type { NextStep } from '../commands.ts'
-import { type Connection, hasDisk, isConnectedUpToDate, isDisklessPeer, type Resource } from '../model.ts'
+import { type Connection, hasDisk, isDiskless, isDisklessPeer } from '../model.ts'
+import { MAX_GENERATION_WAIT_MS } from '../times.ts'
 import { optionsOf } from '../volume/freeze-mode.ts'
 import type { SavedVolume } from '../volume/saved-volume.ts'
 import type { SurvivorView } from './survivor-view.ts'
@@ -37,36 +39,44 @@ function isAtRest({ resource, shown, fenced }: SurvivorView): boolean {
   return hasDisk(resource, 'UpToDate') && !Object.values(resource.suspended).includes(true) && resource.connections.every(isIdle)
 }
 
-/**
- * Promotes the unused volume, or waits for the replica that does.
- * @param step the survivor's own next step
- */
-export function planBeforeAdmission(
-  view: SurvivorView,
-  step: NextStep,
-  self: string,
-  reportOf: (peer: string) => readonly StorageEntry[] | undefined,
-): NextStep | undefined {
-  const { resource, fenced, statedFreezeMode } = view
-  if (step.kind !== 'run' || step.command.kind !== 'connect' || step.isFree !== true || !fenced.has(step.command.peer)) return undefined
+export interface Admission {
+  /** The survivor's own next step. */
+  readonly step: NextStep
+  /** The writer was fenced, and no pod has the volume on this node. */
+  readonly isDue: boolean
+  /** When the present membership was learned. */
+  readonly learnedAtMs: number
+  readonly reportOf: (peer: string) => readonly StorageEntry[] | undefined
+}
+
+/** Replaces the `connect` of a fenced replica until the survivors are in a new generation. */
+export function planBeforeAdmission(view: SurvivorView, { step, isDue, learnedAtMs, reportOf }: Admission): NextStep | undefined {
+  const { resource, fenced, memory, statedFreezeMode, nowMs } = view
+  if (step.kind !== 'run' || step.command.kind !== 'connect' || step.isFree !== true || resource.role !== 'Secondary') return undefined
   const { peer } = step.command
-  const lost = resource.connections.filter((one) => fenced.has(one.peer) && !isDisklessPeer(one))
-  // Without freeze mode, the fenced replica may have acknowledged writes that a resync from it would save.
-  if (!lost.some((one) => one.peer === peer) || !lost.every((one) => statedFreezeMode.has(one.peer))) return undefined
-  if (resource.role !== 'Secondary' || !isAtRest(view)) return undefined
-  const isFirst = (one: Connection): boolean =>
-    one.peer < self &&
-    !fenced.has(one.peer) &&
-    isConnectedUpToDate(one) &&
-    reportOf(one.peer)?.some((end) => end.peer === peer && end.isUnlocked && end.isCutByForce) === true
-  if (resource.connections.some(isFirst)) return { kind: 'done', outcome: `another survivor admits ${peer} first` }
-  const command = { kind: 'take', resource: resource.name, mayWait: true } as const
-  return { kind: 'run', command, why: `${peer} may have writes that were never acknowledged`, isFree: true }
+  const lost = resource.connections.filter((one) => fenced.has(one.peer))
+  const hasData = (one: Connection): boolean => !isDisklessPeer(one) || memory.get(one.peer)?.primaryInEpoch !== undefined
+  const isReplica = lost.some((one) => one.peer === peer && !isDisklessPeer(one))
+  // Without freeze mode, the fenced side may have acknowledged writes that a resync from it would save.
+  if (!isReplica || isDiskless(resource) || !lost.filter(hasData).every((one) => statedFreezeMode.has(one.peer))) return undefined
+  if (isDue && isAtRest(view)) {
+    const command = { kind: 'take', resource: resource.name, mayWait: true } as const
+    return { kind: 'run', command, why: `${peer} may have writes that were never acknowledged`, isFree: true }
+  }
+  const writers = resource.connections.filter(({ peerRole }) => peerRole === 'Primary')
+  // A writer that has lost this replica too resumes in its old generation, and waits for the fenced one (survivor.ts).
+  const startsAtThaw = ({ peer: writer }: Connection): boolean =>
+    (memory.get(writer)?.connectedAtMs ?? Infinity) <= (memory.get(peer)?.lostAtMs ?? -Infinity) &&
+    reportOf(writer)?.some(({ isFrozen }) => isFrozen) !== false
+  const isAwaited = writers.length > 0 ? writers.some(startsAtThaw) : isDue
+  return isAwaited && nowMs < learnedAtMs + MAX_GENERATION_WAIT_MS
+    ? { kind: 'done', outcome: `${peer} reconnects once the survivors are in a new data generation` }
+    : undefined
 }
 
 /** For a volume that this agent has promoted. It is released afterwards (leaving.ts). */
 export function planNewGeneration(view: SurvivorView): NextStep | undefined {
-  const { name, role, volumes }: Resource = view.resource
+  const { name, role, volumes } = view.resource
   if (role !== 'Primary' || !isAtRest(view)) return undefined
   const command = { kind: 'new-generation', resource: name, minors: volumes.map(({ minor }) => minor) } as const
   return { kind: 'run', command, why: 'DRBD then undoes the writes that were in flight at the fence' }

@@ -135,8 +135,9 @@ function helpLeavingPeer({ facts: { state, saved, nowMs }, resource, shown, isTa
 }
 
 function beforeAdmission({ facts, membership, resource, view, step }: Takeover): NextStep | undefined {
-  if (!facts.isNewGenerationDue || facts.isInUse()) return undefined
-  return planBeforeAdmission(view, step, facts.state.self.node, (peer) => reportOn(facts, membership, resource.name, peer))
+  const isDue = facts.isNewGenerationDue && !facts.isInUse()
+  const reportOf = (peer: string) => reportOn(facts, membership, resource.name, peer)
+  return planBeforeAdmission(view, { step, isDue, learnedAtMs: facts.learnedAtMs, reportOf })
 }
 
 function survivorCommand(takeover: Takeover): NextStep | undefined {

@@ -99,13 +99,14 @@ export function connectionView(facts: PlanFacts, membership: Membership, resourc
   const { level, isVerified } = state.process.containment
   const killed = membership.members.filter((member) => hasKilled(facts, member)).map(({ node }) => node)
   const demoted = killed.filter((node) => isIdle(facts, membership, name, node))
+  const mayBeFrozen = (node: string): boolean =>
+    fenced.has(node) && !demoted.includes(node as NodeId) && saved.memory?.get(node)?.primaryInEpoch !== undefined
+  // DRBD would outdate this replica if it reached that Primary only through the returning node.
+  const leadsToWriter = (node: NodeId): boolean =>
+    !facts.ordered.has(node) && reportOn(facts, membership, name, node)?.some((end) => end.isConnected && mayBeFrozen(end.peer)) === true
   const mayRejoin = (node: NodeId): boolean =>
-    (demoted.includes(node) && (isFenced || mayBeRead(facts, membership, resource, node))) || isInGrace(facts, resource, node)
-  // DRBD outdates a replica that reaches a Primary only through another node.
-  const isApartFromWriters = (node: NodeId): boolean =>
-    reportOn(facts, membership, name, node)?.every(
-      ({ peer, isConnected }) => !isConnected || !fenced.has(peer) || demoted.includes(peer as NodeId),
-    ) === true
+    (demoted.includes(node) && (isFenced || (!leadsToWriter(node) && mayBeRead(facts, membership, resource, node)))) ||
+    isInGrace(facts, resource, node)
   const { touched } = saved
   const isUnreadable = (node: NodeId): boolean =>
     touched.has(node) && !facts.ordered.has(node) && isAway(resource, node) && !mayBeRead(facts, membership, resource, node)
@@ -115,7 +116,7 @@ export function connectionView(facts: PlanFacts, membership: Membership, resourc
     members,
     fenced,
     rejoining: setOf(killed.filter(mayRejoin)),
-    confirmedSecondary: new Set([...demoted.filter(isApartFromWriters), ...unfenced]),
+    confirmedSecondary: new Set([...demoted, ...unfenced]),
     unreadable: setOf(unfenced.filter(isUnreadable)),
     held: holdOf(facts, membership, resource),
     touched,
