@@ -9,8 +9,8 @@ interface ToPeer {
 /**
  * - `disconnect-force`: go StandAlone without notifying the peer.
  * - `disconnect`: outdates this replica and lets the peer continue. Only a node that shuts down uses it.
- * - `take` / `release`: become Primary without writing, and Secondary again. `mayWait`: no other node waits for it.
- * - `new-generation`: starts the data generation that a Primary would start with its first write. It also thaws the resource.
+ * - `take` / `release`: become Primary without writing, and Secondary again.
+ * - `new-generation`: the same, and in between starts the data generation that a first write would. It also lifts every suspension.
  * - `connect` with `isGivingUp`: discards writes that only this replica has, even if they are newer.
  * - `unlock` / `relock`: set fencing to `dont-care` / `resource-and-stonith` on one connection.
  * - `resume-io`: thaws the whole resource. On a device that is not suspended it starts a new data generation, which can lose writes.
@@ -24,7 +24,7 @@ interface ToPeer {
 export type DrbdCommand =
   | ({ readonly kind: 'disconnect-force' } & ToPeer)
   | ({ readonly kind: 'disconnect' } & ToPeer)
-  | { readonly kind: 'take' | 'release'; readonly resource: string; readonly mayWait?: true }
+  | { readonly kind: 'take' | 'release'; readonly resource: string }
   | { readonly kind: 'new-generation'; readonly resource: string; readonly minors: readonly number[] }
   | ({ readonly kind: 'unlock' } & ToPeer)
   | ({ readonly kind: 'relock' } & ToPeer)
@@ -44,6 +44,7 @@ export function commandLine(command: DrbdCommand): readonly string[] {
     case 'disconnect':
       return ['disconnect', command.resource, String(command.peerNodeId)]
     case 'take':
+    case 'new-generation':
       return ['primary', command.resource]
     case 'release':
       return ['secondary', command.resource]
@@ -73,8 +74,6 @@ export function commandLine(command: DrbdCommand): readonly string[] {
       ]
     case 'resume-io':
       return ['resume-io', String(command.minor)]
-    case 'new-generation':
-      return ['resume-io', String(command.minors[0])]
     case 'quorum-off':
       return ['resource-options', command.resource, '--quorum=off']
     case 'quorum-back':
@@ -87,7 +86,11 @@ export function commandLine(command: DrbdCommand): readonly string[] {
 
 /** drbdsetup copies, pauses or renews one volume per run. */
 export function commandLines(command: DrbdCommand): readonly (readonly string[])[] {
-  if ('minors' in command) return command.minors.map((minor) => commandLine({ ...command, minors: [minor] }))
+  const { resource } = command
+  if (command.kind === 'new-generation') {
+    const renewals = command.minors.map((minor) => commandLine({ kind: 'resume-io', resource, minor }))
+    return [commandLine(command), ...renewals, commandLine({ kind: 'release', resource })]
+  }
   return 'volumes' in command ? command.volumes.map((volume) => commandLine({ ...command, volumes: [volume] })) : [commandLine(command)]
 }
 

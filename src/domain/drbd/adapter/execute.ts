@@ -42,7 +42,7 @@ export class CommandRunner {
   async run(command: DrbdCommand, shown: ShownResource | undefined): Promise<ProgramResult> {
     const connection = 'peerNodeId' in command ? shown?.connections.find(({ peerNodeId }) => peerNodeId === command.peerNodeId) : undefined
     // DRBD waits five seconds for its peers before it promotes a Consistent disk.
-    const timeoutMs = this.#timeoutMs + (command.kind === 'take' ? 10_000 : 0)
+    const timeoutMs = this.#timeoutMs + (command.kind === 'take' || command.kind === 'new-generation' ? 10_000 : 0)
     let result: ProgramResult = { exitCode: 0, stdout: '', stderr: '' }
     for (const line of commandLines(command)) {
       result = await this.#runLine(line, timeoutMs, connection?.paths?.[0]?.local.address)

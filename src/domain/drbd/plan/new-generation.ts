@@ -1,16 +1,15 @@
 /**
- * A survivor starts a new data generation before a fenced replica returns (docs/protocol/freeze-mode.md, "A new data generation"). Pure.
+ * The survivors start a new data generation before a fenced replica returns (docs/protocol/freeze-mode.md, "A new data generation"). Pure.
  *
  * The writes that were in flight at the fence are on some replicas only. DRBD undoes them if the generations differ. Otherwise it erases
- * their marks, or begins a resync that hangs. A surviving writer starts a generation when it is thawed, and a restarted VM with its first
- * write. The link can return before either.
+ * their marks, outdates both replicas, or begins a resync that hangs. A surviving writer starts a generation when it is thawed. A restarted
+ * VM would do so only with its first write, so the takeover does it.
  */
 import type { StorageEntry } from '../../../consensus/wire/storage-report.ts'
 import type { NextStep } from '../commands.ts'
-import { type Connection, hasDisk, isDiskless, isDisklessPeer } from '../model.ts'
-import { MAX_GENERATION_WAIT_MS } from '../times.ts'
+import { type Connection, hasDisk, isConnectedUpToDate, isDisklessPeer, type Resource } from '../model.ts'
 import { optionsOf } from '../volume/freeze-mode.ts'
-import type { SavedVolume } from '../volume/saved-volume.ts'
+import type { ReplicaMemory } from '../volume/memory.ts'
 import type { SurvivorView } from './survivor-view.ts'
 
 /** Not saved, because a second attempt changes nothing. */
@@ -20,64 +19,64 @@ export interface NewGeneration {
   readonly isDue: boolean
 }
 
-export function nextNewGeneration(
-  before: NewGeneration | undefined,
-  { memory = new Map() }: Pick<SavedVolume, 'memory'>,
-  fenced: Pick<ReadonlySet<string>, 'has' | 'size'>,
-): NewGeneration | undefined {
-  if (fenced.size === 0) return undefined
-  const writerEpoch = Math.max(...[...memory].map(([peer, { primaryInEpoch = -1 }]) => (fenced.has(peer) ? primaryInEpoch : -1)))
-  return writerEpoch > (before?.writerEpoch ?? -1) ? { writerEpoch, isDue: true } : before
-}
-
-/** The command also lifts every suspension, so nothing may be suspended or about to be. */
-function isAtRest({ resource, shown, fenced }: SurvivorView): boolean {
-  const isIdle = (one: Connection): boolean =>
-    one.connectionState === 'Connected'
-      ? one.peerRole === 'Secondary' && optionsOf(shown, one)?.allowTwoPrimaries === false
-      : fenced.has(one.peer)
-  return hasDisk(resource, 'UpToDate') && !Object.values(resource.suspended).includes(true) && resource.connections.every(isIdle)
-}
-
-export interface Admission {
-  /** The survivor's own next step. */
-  readonly step: NextStep
-  /** The writer was fenced, and no pod has the volume on this node. */
-  readonly isDue: boolean
-  /** When the present membership was learned. */
-  readonly learnedAtMs: number
+export interface GenerationFacts {
+  readonly resource: Resource
+  readonly self: string
+  readonly memory: ReplicaMemory
+  readonly fenced: Pick<ReadonlySet<string>, 'has' | 'size'>
+  readonly statedFreezeMode: ReadonlySet<string>
   readonly reportOf: (peer: string) => readonly StorageEntry[] | undefined
 }
 
-/** Replaces the `connect` of a fenced replica until the survivors are in a new generation. */
-export function planBeforeAdmission(view: SurvivorView, { step, isDue, learnedAtMs, reportOf }: Admission): NextStep | undefined {
-  const { resource, fenced, memory, statedFreezeMode, nowMs } = view
-  if (step.kind !== 'run' || step.command.kind !== 'connect' || step.isFree !== true || resource.role !== 'Secondary') return undefined
-  const { peer } = step.command
-  const lost = resource.connections.filter((one) => fenced.has(one.peer))
-  const hasData = (one: Connection): boolean => !isDisklessPeer(one) || memory.get(one.peer)?.primaryInEpoch !== undefined
-  const isReplica = lost.some((one) => one.peer === peer && !isDisklessPeer(one))
-  // Without freeze mode, the fenced side may have acknowledged writes that a resync from it would save.
-  if (!isReplica || isDiskless(resource) || !lost.filter(hasData).every((one) => statedFreezeMode.has(one.peer))) return undefined
-  if (isDue && isAtRest(view)) {
-    const command = { kind: 'take', resource: resource.name, mayWait: true } as const
-    return { kind: 'run', command, why: `${peer} may have writes that were never acknowledged`, isFree: true }
-  }
-  const writers = resource.connections.filter(({ peerRole }) => peerRole === 'Primary')
-  // A writer that has lost this replica too resumes in its old generation, and waits for the fenced one (survivor.ts).
-  const startsAtThaw = ({ peer: writer }: Connection): boolean =>
-    (memory.get(writer)?.connectedAtMs ?? Infinity) <= (memory.get(peer)?.lostAtMs ?? -Infinity) &&
-    reportOf(writer)?.some(({ isFrozen }) => isFrozen) !== false
-  const isAwaited = writers.length > 0 ? writers.some(startsAtThaw) : isDue
-  return isAwaited && nowMs < learnedAtMs + MAX_GENERATION_WAIT_MS
-    ? { kind: 'done', outcome: `${peer} reconnects once the survivors are in a new data generation` }
-    : undefined
+/** Of several surviving replicas, the first starts the generation. The others get it from that one. */
+const isBeforeThis = ({ self, fenced }: Pick<GenerationFacts, 'self' | 'fenced'>, one: Connection): boolean =>
+  one.peer < self && !fenced.has(one.peer) && isConnectedUpToDate(one)
+
+export function nextNewGeneration(
+  before: NewGeneration | undefined,
+  facts: Omit<GenerationFacts, 'statedFreezeMode'>,
+): NewGeneration | undefined {
+  const { resource, memory, fenced, reportOf } = facts
+  if (fenced.size === 0) return undefined
+  const writerEpoch = Math.max(...[...memory].map(([peer, { primaryInEpoch = -1 }]) => (fenced.has(peer) ? primaryInEpoch : -1)))
+  if (writerEpoch > (before?.writerEpoch ?? -1)) return { writerEpoch, isDue: true }
+  const hasTakenOver = (one: Connection): boolean =>
+    isBeforeThis(facts, one) && reportOf(one.peer)?.some(({ isUnlocked }) => isUnlocked) === true
+  return before?.isDue === true && resource.connections.some(hasTakenOver) ? { ...before, isDue: false } : before
 }
 
-/** For a volume that this agent has promoted. It is released afterwards (leaving.ts). */
-export function planNewGeneration(view: SurvivorView): NextStep | undefined {
-  const { name, role, volumes } = view.resource
-  if (role !== 'Primary' || !isAtRest(view)) return undefined
+/** Without freeze mode, the fenced side may have acknowledged writes that a resync from it would save. */
+const wasFrozen = ({ resource, memory, fenced, statedFreezeMode }: Omit<GenerationFacts, 'self' | 'reportOf'>): boolean =>
+  resource.connections.every(
+    (one) =>
+      !fenced.has(one.peer) ||
+      statedFreezeMode.has(one.peer) ||
+      (isDisklessPeer(one) && memory.get(one.peer)?.primaryInEpoch === undefined),
+  )
+
+/** Whether a current replica keeps this fenced one out, because the generation is about to start. */
+export function awaitsGeneration(facts: GenerationFacts, isDue: boolean, lost: Connection): boolean {
+  const { resource, memory, reportOf } = facts
+  if (lost.connectionState === 'Connected' || isDisklessPeer(lost) || resource.role === 'Primary' || !wasFrozen(facts)) return false
+  const writers = resource.connections.filter(({ peerRole }) => peerRole === 'Primary')
+  // A writer that has lost this replica too resumes in its old generation, and waits for the fenced one (survivor.ts).
+  const startsAtThaw = ({ peer }: Connection): boolean =>
+    (memory.get(peer)?.connectedAtMs ?? Infinity) <= (memory.get(lost.peer)?.lostAtMs ?? -Infinity) &&
+    reportOf(peer)?.some(({ isFrozen }) => isFrozen) !== false
+  return writers.some(startsAtThaw) || (isDue && writers.length === 0)
+}
+
+/** The last step of a takeover from the writer. The command also lifts every suspension, so nothing may be suspended or about to be. */
+export function planNewGeneration(view: SurvivorView, self: string): NextStep | undefined {
+  const { resource, shown, fenced, rejoining } = view
+  const { name, role, volumes, connections, suspended } = resource
+  const isIdle = (one: Connection): boolean =>
+    one.connectionState === 'Connected'
+      ? one.peerRole === 'Secondary' && optionsOf(shown, one)?.allowTwoPrimaries === false && !isBeforeThis({ self, fenced }, one)
+      : fenced.has(one.peer)
+  const isAtRest = role === 'Secondary' && hasDisk(resource, 'UpToDate') && !Object.values(suspended).includes(true)
+  const lost = connections.find((one) => fenced.has(one.peer) && !rejoining.has(one.peer) && !isDisklessPeer(one))
+  if (lost === undefined || !isAtRest || !connections.every(isIdle) || !wasFrozen(view)) return undefined
   const command = { kind: 'new-generation', resource: name, minors: volumes.map(({ minor }) => minor) } as const
-  return { kind: 'run', command, why: 'DRBD then undoes the writes that were in flight at the fence' }
+  return { kind: 'run', command, why: `${lost.peer} may have writes that were never acknowledged` }
 }

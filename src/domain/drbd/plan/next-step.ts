@@ -16,7 +16,7 @@ import {
 } from './diskless-peers.ts'
 import type { ShownResource } from '../adapter/show.ts'
 import { planHold, waitingWriters } from './hold.ts'
-import { planBeforeAdmission, planNewGeneration } from './new-generation.ts'
+import { planNewGeneration } from './new-generation.ts'
 import { planBitmapUuid, planCopy, planPause, planReads, planReconnect, planRetry } from './repair.ts'
 import { readAtMsOf } from '../adapter/snapshot.ts'
 import type { SurvivorView } from './survivor-view.ts'
@@ -82,7 +82,6 @@ interface Takeover extends Situation {
 
 /** The planners after the loss of a peer. The first that has a step decides, and if none has, the survivor's plan is done. */
 const AFTER_A_LOSS: readonly ((takeover: Takeover) => NextStep | undefined)[] = [
-  beforeAdmission,
   // Commands come first, because a fenced peer must be disconnected before anything is thawed.
   survivorCommand,
   // A tie-breaker can be lost while the survivor's plan waits for other nodes, so its thaw precedes that wait.
@@ -93,15 +92,16 @@ const AFTER_A_LOSS: readonly ((takeover: Takeover) => NextStep | undefined)[] = 
   ({ view }) => doubtWithoutLosers(view),
   // This opens the volume to a new writer, so it needs all of the above to be settled.
   ({ facts, membership, view }) => unlockWithoutTieBreaker(facts, membership, view),
+  // No VM restarts before this has ended, so none meets the promotion.
+  ({ facts, view }) => (facts.isNewGenerationDue && !facts.isInUse() ? planNewGeneration(view, facts.state.self.node) : undefined),
 ]
 
 function planUnfenced(facts: PlanFacts, membership: Membership, resource: Resource, snapshot: KnownDrbd): NextStep {
   const shown = named(snapshot.shown, resource.name)
   const isTaken = facts.saved.isTaken === true && !facts.isInUse()
   const situation = { facts, membership, resource, shown, readAtMs: readAtMsOf(snapshot, resource.name), isTaken }
-  const renewal = isTaken && facts.isNewGenerationDue ? planNewGeneration(survivorView(facts, membership, resource, shown)) : undefined
   // A node that shuts down is still connected, so its volumes look healthy.
-  const help = renewal ?? helpLeavingPeer(situation)
+  const help = helpLeavingPeer(situation)
   if (help !== undefined) return help
   const step: NextStep = isHealthy(facts, membership, resource) ? { kind: 'done', outcome: 'nothing is fenced' } : planAfterLoss(situation)
   if (step.kind !== 'done' || (isTaken && resource.role === 'Primary')) return step
@@ -132,12 +132,6 @@ function helpLeavingPeer({ facts: { state, saved, nowMs }, resource, shown, isTa
   // A stale replica must not outdate the good one.
   const isStale = help?.kind === 'run' && help.command.kind === 'take' && saved.suspicion !== undefined
   return isStale ? undefined : help
-}
-
-function beforeAdmission({ facts, membership, resource, view, step }: Takeover): NextStep | undefined {
-  const isDue = facts.isNewGenerationDue && !facts.isInUse()
-  const reportOf = (peer: string) => reportOn(facts, membership, resource.name, peer)
-  return planBeforeAdmission(view, { step, isDue, learnedAtMs: facts.learnedAtMs, reportOf })
 }
 
 function survivorCommand(takeover: Takeover): NextStep | undefined {

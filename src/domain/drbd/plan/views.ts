@@ -25,6 +25,7 @@ import type { SurvivorView } from './survivor-view.ts'
 import { suspectPeers } from '../volume/accusations.ts'
 import type { BitmapUuid } from '../volume/bitmap-uuids.ts'
 import { heldPeers } from './hold.ts'
+import { awaitsGeneration } from './new-generation.ts'
 import { canStopReads, type RepairView } from './repair.ts'
 import { lateReplicas } from '../volume/old-generation.ts'
 import type { Refusals } from '../volume/refusals.ts'
@@ -36,7 +37,7 @@ import { leavingNodes, reportedBehindAtMs, reportedBy } from '../site/reports.ts
 import { approvedBy, basesOf, currentSources, detachedPeers, isStillCurrent, lastAcks } from '../volume/saved-verdicts.ts'
 import type { SavedVolume } from '../volume/saved-volume.ts'
 import type { KeptReplicas } from '../volume/state-file.ts'
-import { DEFAULT_PING, NEW_EPOCH_GRACE_MS, STALE_READS_MARGIN_MS } from '../times.ts'
+import { DEFAULT_PING, MAX_GENERATION_WAIT_MS, NEW_EPOCH_GRACE_MS, STALE_READS_MARGIN_MS } from '../times.ts'
 
 /** Everything that the plan of one volume depends on, besides its reading. */
 export interface PlanFacts {
@@ -99,14 +100,10 @@ export function connectionView(facts: PlanFacts, membership: Membership, resourc
   const { level, isVerified } = state.process.containment
   const killed = membership.members.filter((member) => hasKilled(facts, member)).map(({ node }) => node)
   const demoted = killed.filter((node) => isIdle(facts, membership, name, node))
-  const mayBeFrozen = (node: string): boolean =>
-    fenced.has(node) && !demoted.includes(node as NodeId) && saved.memory?.get(node)?.primaryInEpoch !== undefined
-  // DRBD would outdate this replica if it reached that Primary only through the returning node.
-  const leadsToWriter = (node: NodeId): boolean =>
-    !facts.ordered.has(node) && reportOn(facts, membership, name, node)?.some((end) => end.isConnected && mayBeFrozen(end.peer)) === true
+  const mayBeAdmitted = (node: NodeId): boolean =>
+    (facts.ordered.has(node) || !isTooEarly(facts, membership, resource, node, demoted)) && mayBeRead(facts, membership, resource, node)
   const mayRejoin = (node: NodeId): boolean =>
-    (demoted.includes(node) && (isFenced || (!leadsToWriter(node) && mayBeRead(facts, membership, resource, node)))) ||
-    isInGrace(facts, resource, node)
+    (demoted.includes(node) && (isFenced || mayBeAdmitted(node))) || isInGrace(facts, resource, node)
   const { touched } = saved
   const isUnreadable = (node: NodeId): boolean =>
     touched.has(node) && !facts.ordered.has(node) && isAway(resource, node) && !mayBeRead(facts, membership, resource, node)
@@ -127,6 +124,22 @@ export function connectionView(facts: PlanFacts, membership: Membership, resourc
     newest: isFenced ? new Set(unfenced.filter((node) => mayDiscardFor(facts, membership, name, node))) : NOBODY,
     approvedBy: approvedBy(saved.approval, membership),
   }
+}
+
+/** Whether a fenced node that is Secondary would harm this replica if it connected now. */
+function isTooEarly(facts: PlanFacts, membership: Membership, resource: Resource, node: NodeId, demoted: readonly string[]): boolean {
+  const { state, saved, learnedAtMs, nowMs } = facts
+  const { memory = new Map() } = saved
+  const { fenced } = namesOf(membership)
+  const reportOf = (peer: string) => reportOn(facts, membership, resource.name, peer)
+  const mayBeFrozen = (peer: string): boolean =>
+    fenced.has(peer) && !demoted.includes(peer) && memory.get(peer)?.primaryInEpoch !== undefined
+  // DRBD outdates a replica that reaches a Primary only through another node.
+  if (reportOf(node)?.some(({ peer, isConnected }) => isConnected && mayBeFrozen(peer))) return true
+  const [self, lost] = [state.self.node, connectionTo(resource, node)]
+  if (lost === undefined || nowMs - learnedAtMs >= MAX_GENERATION_WAIT_MS || !isStillCurrent(saved.verdict, membership, self)) return false
+  const statedFreezeMode = statedPeers(saved, membership)
+  return awaitsGeneration({ resource, self, memory, fenced, statedFreezeMode, reportOf }, facts.isNewGenerationDue, lost)
 }
 
 /** @param rule of hold.ts */

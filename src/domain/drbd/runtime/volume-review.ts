@@ -100,7 +100,6 @@ export class VolumeReview {
       isCurrent: now && isStillCurrent(verdict, now, this.#self),
       isNeverFenced: state.epoch.own?.lastFence === 0,
     })
-    volume.newGeneration = nextNewGeneration(volume.newGeneration, saved, state.epoch.fences)
     const isUnfenced = (peer: string): boolean => !state.epoch.fences.has(peer as NodeId)
     // A peer may connect just before it is disconnected, and must then keep its mark.
     volumes.change(
@@ -109,6 +108,8 @@ export class VolumeReview {
     )
     volumes.change(volume, { memory }, !isSameMemory(before, memory))
     const reportOf = (peer: string) => now && peers.on(name, peer as NodeId, now, nowMs)
+    const lost = { resource, self: this.#self, memory: before, fenced: state.epoch.fences }
+    volume.newGeneration = nextNewGeneration(volume.newGeneration, { ...lost, reportOf: (peer) => reportOf(peer)?.ends })
     const mayWrite = (peer: string): boolean =>
       isUnfenced(peer) && (reportOf(peer)?.ends.some(({ isFrozen, isPeerUpToDate }) => !isFrozen || isPeerUpToDate) ?? true)
     volumes.change(volume, afterLostWrites(volume.saved, resource, mayWrite))

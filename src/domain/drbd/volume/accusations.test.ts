@@ -65,6 +65,16 @@ describe('a peer is accused', () => {
     expect([afterAbsence({ role: 'Primary' }), afterAbsence({})]).toEqual(['full', undefined])
   })
 
+  test('but not by a fenced node, if it is a current survivor', () => {
+    const returned = (isOwnUpToDate: boolean) =>
+      need(
+        healthy,
+        { previous: withB1({ ...AWAY, outOfSyncKib: 4 }), isFenced: (node) => node === 'a1', said: { b1: { isOwnUpToDate } } },
+        { awaitingResync: new Set(['b1']) },
+      )
+    expect([returned(true), returned(false)]).toEqual([undefined, 'full'])
+  })
+
   test('in full if a new agent found it Outdated beside marks, and it became UpToDate without a resync', () => {
     const outdated = withB1({ peerDiskState: 'Outdated', outOfSyncKib: 4 })
     const after = (previous: Resource | undefined) => need(healthy, { previous: outdated }, next(outdated, { previous }))

@@ -13,7 +13,7 @@
  *
  * A disturbance turns `marks` into a full copy, as it does for a suspicion.
  */
-import type { Need } from '../../../consensus/wire/storage-report.ts'
+import { isCurrentReplica, type Need } from '../../../consensus/wire/storage-report.ts'
 import {
   type Connection,
   connectionTo,
@@ -101,7 +101,9 @@ function sighting(connection: Connection, wasAwaited: boolean, reading: Accusati
   const isAccusedByClient = resource.connections.some((one) => isDisklessPeer(one) && accusationIn(endTo(reportOf(one.peer), peer)))
   const adopted = reportOf(peer)?.ends[0]?.repair?.suspicion
   const isAdopted = adopted !== undefined
-  if ((wasAwaited && isLeftAlone) || (isAccusedByClient && !isAdopted)) return { need: 'full', signal }
+  // A fenced node has also marked the writes that were in flight, and that a current survivor need not have.
+  const isSurvivor = reading.isFenced(reading.self) && !reading.isFenced(peer) && reportOf(peer)?.ends.some(isCurrentReplica) === true
+  if ((wasAwaited && isLeftAlone && !isSurvivor) || (isAccusedByClient && !isAdopted)) return { need: 'full', signal }
   const isCopiedTo = isResynced(connection, reading) && isSyncedFromHere(connection) && markedKib(connection) > 0
   if (reading.isSuspect && isCopiedTo && adopted !== 'full') return { need: 'full', signal }
   if (rise !== undefined) return { need: 'marks', signal: rise }

@@ -39,7 +39,7 @@ export interface SavedVolume extends Accusations {
   readonly stated: ReadonlyMap<string, number>
   /** DRBD's quorum option, as it was before this agent set it off. */
   readonly formerQuorum?: string | undefined
-  /** This agent promoted it for a leaving node, or to make a Consistent disk UpToDate. */
+  /** This agent promoted it for a leaving node, for a new generation, or to make a Consistent disk UpToDate. */
   readonly isTaken?: boolean
   /** Peers that this node disconnected for a shutdown in this boot. */
   readonly left?: ReadonlySet<string> | undefined
@@ -117,7 +117,7 @@ export function beforeCommand(saved: SavedVolume, command: DrbdCommand): Change 
   if (command.kind === 'reads-off') return unread?.has(command.peer) ? undefined : { unread: withPeer(unread, command.peer) }
   if (command.kind === 'pause-resync') return paused?.has(command.peer) ? undefined : { paused: withPeer(paused, command.peer) }
   if (command.kind === 'quorum-off') return { formerQuorum: command.former }
-  if (command.kind === 'take') return { isTaken: true }
+  if (command.kind === 'take' || command.kind === 'new-generation') return { isTaken: true }
   if (command.kind === 'disconnect') return { left: withPeer(left, command.peer) }
   if (command.kind !== 'disconnect-force' && command.kind !== 'unlock') return undefined
   const { peer } = command
@@ -136,7 +136,7 @@ export function afterCommand({ touched, unlocked, left, unread, paused }: SavedV
   if (command.kind === 'resume-resync') return paused && { paused: withoutPeers(paused, [command.peer]) }
   if (command.kind === 'reads-on') return unread && { unread: withoutPeers(unread, [command.peer]) }
   if (command.kind === 'quorum-back') return { formerQuorum: undefined }
-  if (command.kind === 'release') return { isTaken: false }
+  if (command.kind === 'release' || command.kind === 'new-generation') return { isTaken: false }
   if (command.kind === 'connect') return left && { left: withoutPeers(left, [command.peer]) }
   if (command.kind !== 'relock') return undefined
   return { touched: withoutPeers(touched, [command.peer]), unlocked: withoutPeers(unlocked, [command.peer]) }

@@ -81,8 +81,10 @@ export function runMeshCommand(mesh: Mesh, side: MeshSide, command: DrbdCommand,
       openMesh(mesh, side.node)
       return true
     case 'new-generation':
-      if (side.isPrimary) startGeneration(mesh, side)
-      return runMeshCommand(mesh, side, { kind: 'resume-io', resource: mesh.name, minor: mesh.minor }, nowMs)
+      if (!mayOpenMesh(mesh, side.node)) return false
+      startGeneration(mesh, side)
+      side.isSuspended = false
+      return true
     case 'release':
     case 'secondary-force':
     default:
