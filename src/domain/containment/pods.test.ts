@@ -78,3 +78,15 @@ test.each([
   await pods.notice()
   expect(pods.areVmsOnDrbd).toBe(isOnDrbd)
 })
+
+test('a resume must be repeated if an earlier pause has not ended', async () => {
+  const [began, ended] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
+  const pause = () => Promise.resolve(began.resolve()).then(() => ended.promise)
+  const pods = nodeWith([LAUNCHER], undefined, {}, Object.assign(new ProcessGroupControl(), { pause }))
+  const pausing = pods.contain('paused', () => true)
+  await began.promise
+  const early = await pods.thaw(() => true)
+  ended.resolve()
+  await pausing
+  expect([early.failed.length, (await pods.thaw(() => true)).failed.length]).toEqual([1, 0])
+})

@@ -39,6 +39,8 @@ export class Pods {
   readonly #writes: KernelWrites
   #demotion: Demotion
   #notices = 0
+  /** A pause continues after its deadline. */
+  #pendingPauses = 0
   #pausedForVolume = new Set<string>()
 
   constructor(host: PodHost, options: PodsOptions) {
@@ -57,7 +59,8 @@ export class Pods {
     if (reason !== undefined) return [{ podUid: 'node', reason }]
     // A delayed pass must not pause pods that were resumed meanwhile.
     if (!isCurrent()) return []
-    const paused = await pauseAll(this.#control, found)
+    this.#pendingPauses += 1
+    const paused = await pauseAll(this.#control, found).finally(() => (this.#pendingPauses -= 1))
     await this.#writes.noteUnstarted(found)
     const judge = async (running: readonly Unverified[]): Promise<readonly Unverified[]> => {
       this.openVolumes = await this.#host.openVolumes(found, this.#hasProcesses)
@@ -77,13 +80,15 @@ export class Pods {
     this.isEmpty = false
     this.#writes.onResume()
     this.#demotion = new Demotion(this.#options.drbd)
+    const late = this.#pendingPauses > 0 ? [{ podUid: 'node', reason: 'an earlier pause may still take effect' }] : []
     try {
       const found = await this.#host.workloads()
       if (found.length > 0) await this.#control.survey()
       const users = await this.#volumeUsers(found)
       for (const { podUid } of users) this.#pausedForVolume.add(podUid)
       const others = found.filter((workload) => !users.includes(workload))
-      return await resumeAll(this.#control, others, mayResume)
+      const { isResumed, failed } = await resumeAll(this.#control, others, mayResume)
+      return { isResumed, failed: [...failed, ...late] }
     } catch (error) {
       return { isResumed: false, failed: [{ podUid: 'node', reason: messageOf(error) }] }
     }
