@@ -181,6 +181,7 @@ describe('a diskless writer that has lost the replica a1 after 20 s', () => {
     ['does not have the volume up', keptOut([])],
     ['is Consistent', keptOut(CONSISTENT)],
     ['is Inconsistent, and b1 is lost too', keptOut(INCOMPLETE, { b1: AWAY })],
+    ['is Inconsistent, and its source was the only replica', keptOut(INCOMPLETE, { b1: AWAY, peers: ['b1'] })],
     ['has no disk, and b1 is lost too', keptOut(DETACHED, { b1: AWAY })],
   ])('keeps it out while it %s', (_, peers) => {
     expect(peers).toEqual(['a1'])
@@ -189,6 +190,7 @@ describe('a diskless writer that has lost the replica a1 after 20 s', () => {
   test.each([
     ['it reports a usable disk', keptOut(says({ isOwnUpToDate: false, repair: {} }))],
     ['it is Inconsistent, and b1 is connected', keptOut(INCOMPLETE)],
+    ['it is Inconsistent, and its source is back', keptOut(INCOMPLETE, { peers: ['b1'] })],
     ['it has no disk, and b1 is connected', keptOut(DETACHED)],
     ['its agent was already silent', keptOut(undefined, { heardAtMs: 9_000 })],
     ['it stays silent, and b1 is connected', keptOut(undefined, { nowMs: 20_000 + MAX_HOLD_MS })],

@@ -115,11 +115,12 @@ export function unreadyReplicas(
   firstReadAtMs: number,
   nowMs: number,
 ): ReadonlySet<string> {
-  // A generation is due only if the writer still had a replica when it lost one.
-  if (mirrors === undefined || mirrors.peers.length < 2 || isWriting(resource)) return NOBODY
+  if (mirrors === undefined || isWriting(resource)) return NOBODY
   const hasData = resource.connections.some(isConnectedUpToDate)
   const isUnready = ({ peer }: Connection): boolean => {
     const report = reportOf(peer)
+    // A generation is due only if the writer still had a replica when it lost one. But DRBD would call a resync target UpToDate.
+    if (mirrors.peers.length < 2) return !hasData && report?.ends[0]?.repair?.isIncomplete === true
     const lostAtMs = Math.max(memory?.get(peer)?.lostAtMs ?? nowMs, firstReadAtMs)
     // An agent that was silent before the connection was lost says nothing about its node.
     if (report === undefined) return lastReportAtMs(peer) > lostAtMs - REPORT_AGE_MS && (!hasData || nowMs - lostAtMs < MAX_HOLD_MS)
