@@ -119,9 +119,14 @@ describe('the diskless writer', () => {
   })
 
   test('stops reading a late replica while it is frozen, unless that will be its only one', () => {
-    const [frozen, late] = [writer(AWAY, true), { suspects: new Map(), late: new Set(['b1']) }]
+    const [frozen, late] = [writer(AWAY, true), { suspects: new Map(), late: new Set(['b1']), mirrors: ['a1'] }]
     const withQuorum = { ...late, shown: shownOf(frozen, [], 'majority') }
     expect([reads(frozen, late), reads(frozen, late, true), reads(frozen, withQuorum)]).toEqual(['reads-off', undefined, undefined])
+  })
+
+  test('stops reading a suspect replica while it waits for another, because DRBD resumes it without the agent', () => {
+    const frozen = writer(AWAY, true)
+    expect([reads(frozen, { mirrors: ['a1'] }), reads(frozen, { mirrors: ['b1'] })]).toEqual(['reads-off', undefined])
   })
 
   test.each<[string, Partial<StorageEntry>, string | undefined]>([
@@ -131,7 +136,7 @@ describe('the diskless writer', () => {
     ['Consistent', { repair: { isUnready: true } }, undefined],
   ])('judges by the report of a lost replica that is %s whether it needs the suspect', (_, a1, command) => {
     const reportOf = (peer: string) => (peer === 'a1' ? [storageEntry('a2', { isOwnUpToDate: false, ...a1 })] : undefined)
-    const late = { suspects: new Map(), late: new Set(['b1']), reportOf }
+    const late = { suspects: new Map(), late: new Set(['b1']), mirrors: ['a1'], reportOf }
     const frozen = writer(AWAY, true)
     expect([reads(frozen, { ...isOff, reportOf }), reads(frozen, late)]).toEqual([command, command ? undefined : 'reads-off'])
   })

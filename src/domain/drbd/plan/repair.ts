@@ -174,7 +174,7 @@ export function planReads(view: RepairView, isAboutToThaw: boolean): Run | undef
   for (const connection of resource.connections) {
     const { peer, peerNodeId } = connection
     const target = { resource: resource.name, peer, peerNodeId }
-    const isOffWhileFrozen = unread.has(peer) || (late.has(peer) && canStopReads(shown, connection))
+    const isOffWhileFrozen = unread.has(peer) || (view.mirrors !== undefined && canStopReads(shown, connection))
     const isUnwanted = isSuspectPeer(view, peer) && (mayStop || (isOffWhileFrozen && mayStayOff))
     // LINSTOR's adjust turns reads on again.
     if (isUnwanted && optionsOf(shown, connection)?.allowRemoteRead === true)
