@@ -72,6 +72,13 @@ change device name:v1b1 volume:0 disk:UpToDate`
   expect([last(''), last(ofA1('Off') + ofA1('Established'))]).toEqual(['raisedOwnDisk a2', 'disturbed'])
 })
 
+test('a third replica sees no rise at the end of a copy whose target has paused their resyncs', () => {
+  const ofB1 = (fields: string) => `change peer-device name:v0a1 peer-node-id:1 volume:0 ${fields}\n`
+  const copy = ofB1('peer-disk:Inconsistent') + ofB1('peer-disk:UpToDate')
+  const isRise = (before: string) => signalsIn('marked-copy', before + copy)['a1']?.includes('peerDiskRose b1')
+  expect([isRise(ofB1('resync-suspended:peer')), isRise('')]).toEqual([false, true])
+})
+
 test('a detach is a disturbance at both ends', () => {
   const detach = 'change device name:v0a1 volume:0 disk:Diskless\nchange peer-device name:v0b1 peer-node-id:0 volume:0 peer-disk:Diskless'
   expect(signalsIn('marked-copy', detach)).toMatchObject({ a1: ['resyncedTo b1', 'disturbed'], b1: ['resyncedFrom a1', 'disturbed'] })

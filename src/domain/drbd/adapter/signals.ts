@@ -149,9 +149,10 @@ export class SignalDetector {
     if (isReplicaToggled || isDetaching(wasDisk, disk)) this.#signal(followed, 'disturbed')
     if (isReplicaToggled || isResync(replication)) followed.hasResynced = false
     if (isResync(known.get('replication')) && replication === 'Established') followed.hasResynced = true
-    // The end of a resync changes the replication state too, or for a third replica the suspension.
+    // The end of a resync changes the replication state too, or for a third replica the suspension, unless the peer has paused it.
     const isOnlyDisk = known.get('replication') === 'Established' && replication === undefined && !fields.has('resync-suspended')
-    if (isOnlyDisk && isBehind(wasDisk) && disk === 'UpToDate') this.#rise(followed, peer, 'peerDiskRose', wasDisk)
+    const mayHaveResynced = wasDisk === 'Inconsistent' && known.get('resync-suspended')?.includes('peer') === true
+    if (isOnlyDisk && isBehind(wasDisk) && disk === 'UpToDate' && !mayHaveResynced) this.#rise(followed, peer, 'peerDiskRose', wasDisk)
     // The peer has lost a Primary.
     if (isOnlyDisk && wasDisk === 'UpToDate' && disk === 'Consistent') this.#signal(followed, 'disturbed')
     if (replication?.startsWith('Verify') === true) this.#peerSignal(followed, peer, 'verified')
@@ -166,6 +167,6 @@ export class SignalDetector {
       for (const device of peer.devices.values()) device.delete('is-copied')
       this.#signal(followed, 'fullCopyBegan')
     }
-    for (const [key, value] of fields) if (key === 'replication' || key === 'peer-disk') known.set(key, value)
+    for (const [key, value] of fields) if (key === 'replication' || key === 'peer-disk' || key === 'resync-suspended') known.set(key, value)
   }
 }
