@@ -113,9 +113,10 @@ class SimulatedCgroups implements ProcessControl {
     const isOfOthers = cgroup.podUid === OTHER_PODS
     const paused = (): readonly Copy[] => cgroup.copies().filter(({ state }) => state === 'paused')
     if (paused().length === 0 && (!isOfOthers || node.guard === 'none')) return
+    if (isOfOthers) node.isKillOrdered = false
     // The agent may stall between its check of the permit and the write.
     await after(this.#random.between(0, 5), ignore)
-    if (isOfOthers) Object.assign(node, { guard: 'none', isKillOrdered: false })
+    if (isOfOthers) node.guard = 'none'
     for (const copy of paused()) setCopy(world, copy, 'running', 'permit')
   }
 
