@@ -51,6 +51,13 @@ describe('after a resync that DRBD prepared and never began', () => {
     expect([site.writers[0]?.[0], site.harm([]).violations]).toEqual(['a', []])
   })
 
+  test.each(['a1', 'b1'])('a VM on the replica %s stalls for one reconnect', async (home) => {
+    const site = await stranded(home)
+    await site.wait(25_000)
+    expect([endOf(site, 'b1', 'a1')[2].isStranded, site.writers, site.suspects]).toEqual([false, [home], []])
+    expect(site.harm([])).toMatchObject({ killed: 0, violations: [], otherDownMs: expect.toSatisfy((ms) => ms < 3_000) })
+  })
+
   test('a reboot is refused until the agents have reconnected the replicas, and then stops no VM', async () => {
     const site = await stranded('a2')
     const before = mayReboot(site, 'b1')

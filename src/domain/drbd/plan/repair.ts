@@ -5,6 +5,7 @@ import type { NextStep } from '../commands.ts'
 import {
   type Connection,
   hasDisk,
+  isComplete,
   isConnectedUpToDate,
   isDiskless,
   isDisklessPeer,
@@ -187,10 +188,14 @@ export function planReads(view: RepairView, isAboutToThaw: boolean): Run | undef
 
 /** A new handshake makes both ends agree on the resync. The agent connects again what it has disconnected (connections.ts). */
 export function planReconnect(resource: Resource, stalls: Stalls, nowMs: number): Run | undefined {
-  // A Primary would freeze if it lost a connection that it has.
-  const isHarmless = ({ peer, connectionState, peerRole }: Connection): boolean =>
-    stalls.get(peer)?.kind === 'half-open' ? connectionState === 'Connecting' : resource.role === 'Secondary' && peerRole === 'Secondary'
-  const stuck = resource.connections.find((one) => needsReconnect(stalls.get(one.peer), nowMs) && isHarmless(one))
+  const mayReconnect = (one: Connection): boolean => {
+    const stall = stalls.get(one.peer)
+    if (stall?.kind === 'half-open') return one.connectionState === 'Connecting'
+    const writers = [...(resource.role === 'Primary' ? [resource] : []), ...(one.peerRole === 'Primary' ? [one] : [])]
+    // A Primary is frozen until the connection is back, so it gets one attempt. One that depends on the other's disk gets none.
+    return writers.length === 0 || (writers.length === 1 && writers.every(isComplete) && stall?.waitedMs === 0)
+  }
+  const stuck = resource.connections.find((one) => needsReconnect(stalls.get(one.peer), nowMs) && mayReconnect(one))
   if (stuck === undefined) return undefined
   const { peer, peerNodeId } = stuck
   return {

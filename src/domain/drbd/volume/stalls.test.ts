@@ -41,9 +41,18 @@ test.each([
   ['a paused resync', withB1({ replicationState: 'PausedSyncT' }, { disk: 'Inconsistent' })],
   ['a resync from a third replica', volumeWith({ b1: {}, b2: { replicationState: 'SyncTarget' } }, { disk: 'Inconsistent' })],
   ['marks between two UpToDate replicas, which a reconnect would erase', marked],
-  ['a Primary, which would freeze', withB1({ replicationState: 'WFBitMapS' }, { role: 'Primary' })],
+  ['a Primary that depends on its peer', withB1({ replicationState: 'WFBitMapT' }, { role: 'Primary', disk: 'Outdated' })],
+  ['two Primaries', withB1({ replicationState: 'WFBitMapS', peerRole: 'Primary' }, { role: 'Primary' })],
 ])('nothing is reconnected for %s', (_, resource) => {
   expect(reconnects(resource, 600_000)).toBe(false)
+})
+
+test.each([
+  ['this node', withB1({ replicationState: 'WFBitMapS' }, { role: 'Primary' })],
+  ['the peer', withB1({ replicationState: 'WFBitMapS', peerRole: 'Primary', peerDiskState: 'Consistent' })],
+])('stuck replicas are reconnected only once if %s is Primary', (_, resource) => {
+  const again = after([resource, 0], [withB1(AWAY), 10_000], [resource, 11_000])
+  expect([reconnects(resource, 10_000), reconnects(resource, 600_000, again)]).toEqual([true, false])
 })
 
 test('a replica that is stuck again gets twice the time, and raises an alarm', () => {
