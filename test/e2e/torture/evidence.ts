@@ -20,7 +20,11 @@ const SLOW_MS = 1_000
 export const onWallClock = (atMs: number): number => atMs + Date.now() - monotonicMs()
 export const timeOfDay = (atMs: number): string => new Date(atMs).toISOString().slice(11, 23)
 
-const linesOf = (file: string): readonly string[] => (existsSync(file) ? readFileSync(file, 'utf8').split('\n').slice(0, -1) : [])
+/** A kernel in a loop can log more than a string holds. */
+const MAX_LOG_BYTES = 32 * 1024 * 1024
+
+const linesOf = (file: string): readonly string[] =>
+  existsSync(file) ? readFileSync(file).toString('utf8', 0, MAX_LOG_BYTES).split('\n').slice(0, -1) : []
 
 /** Each line begins with the seconds since 1970. */
 const stampedLines = (file: string, prefix: string): readonly Line[] =>
