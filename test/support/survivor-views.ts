@@ -57,6 +57,7 @@ export const quietView = (resource: Resource, shown: SurvivorView['shown']): Sur
   dependent: nobody,
   detached: nobody,
   hasCurrentSource: false,
+  reportingTargets: new Set(),
   unreadable: nobody,
   held: nobody,
   isSuspect: false,

@@ -17,6 +17,7 @@ import {
   isDetached,
   isDiskless,
   isDisklessPeer,
+  isIncompletePeer,
   markedKib,
   type Resource,
 } from '../model.ts'
@@ -332,9 +333,14 @@ function verdictView(facts: PlanFacts, membership: Membership, resource: Resourc
   const detached = detachedPeers({ resource, membership, reportOf })
   const { members, fenced } = namesOf(membership)
   const { settled, covered, dependent } = basesOf(saved.verdict, membership, state.self.node)
+  const isKnown = ({ peer }: StorageEntry): boolean =>
+    peer === state.self.node || connectionTo(resource, peer) !== undefined || memory.has(peer)
+  const targets = resource.connections.filter(isIncompletePeer).map(({ peer }) => peer)
+  const isReporting = (target: string): boolean => reportOf(target)?.[0] !== undefined && reportOf(target)?.every(isKnown) === true
   return {
     resource,
     memory,
+    reportingTargets: setOf(targets.filter(isReporting)),
     isSuspect: saved.suspicion !== undefined,
     detached,
     hasCurrentSource: detached.size > 0 && currentSources({ resource, memory, membership, reportOf }).length > 0,

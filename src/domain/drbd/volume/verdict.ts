@@ -64,6 +64,8 @@ export interface VerdictView {
   readonly detached: ReadonlySet<string>
   /** A current replica has confirmed this one on their present connection. */
   readonly hasCurrentSource: boolean
+  /** Connected resync targets whose report names no peer that is unknown here. They confirm nothing before their resync has ended. */
+  readonly reportingTargets: ReadonlySet<string>
   /** Nodes that stated freeze mode for their connection to this node before their fence. */
   readonly statedFreezeMode: ReadonlySet<string>
   /** Peers towards which this agent turned freeze mode off. It restores only these. */
@@ -136,7 +138,8 @@ function doubtIfUpToDate(view: VerdictView, replicas: readonly string[], clients
   if (away !== undefined)
     return { kind: 'wait', mayNeedApproval: true, reason: `the replica on ${away} is not connected, and may have newer data` }
   // A replica that is new, or was fenced, may have been compared only with another stale one. That one's report names the peers that it lacks.
-  const witnesses = replicas.filter((peer) => view.members.has(peer) && isConnected(view, peer) && !view.detached.has(peer))
+  const mayConfirm = (peer: string): boolean => view.members.has(peer) && !view.detached.has(peer) && !view.reportingTargets.has(peer)
+  const witnesses = replicas.filter((peer) => isConnected(view, peer) && mayConfirm(peer))
   const hasHistory = replicas.some((peer) => view.covered.has(peer) || isSettled(view, peer) || isConfirmed(memory.get(peer)))
   if (witnesses.length === 0 || hasHistory || view.resource.role === 'Primary') return undefined
   return { kind: 'wait', mayNeedApproval: true, reason: `waiting until the agent of ${witnesses.join(' or ')} confirms this replica` }
