@@ -1,7 +1,7 @@
 /** A resync of a real volume takes hours. Each test keeps some running, and adds one ordinary fault. */
 import { describe, expect, test } from 'vitest'
 import type { VolumePlan } from '../../src/testbed/sim/schedule/schedule.ts'
-import { endTo, type Mesh } from '../../src/testbed/sim/world/mesh.ts'
+import { endTo, type Mesh, type MeshSide, meshSideOn } from '../../src/testbed/sim/world/mesh.ts'
 import { writesIn } from '../../src/testbed/sim/world/writes.ts'
 import { Site, type SitePlan } from '../bench/site-life/site.ts'
 
@@ -199,4 +199,27 @@ test('nothing is copied if the agents were upgraded while a replica was away, an
   site.apply({ kind: 'storage', target: 'a2', how: 'hang', forMs: 4_000 })
   await site.wait(45_000)
   expect([countOf(site, 'drbd copy-all'), site.suspects, site.isResyncing]).toEqual([0, [], false])
+})
+
+test('a diskless VM starts after a shutdown of all its nodes, although one replica then resyncs for an hour', async () => {
+  const site = await siteOf([{ home: 'b2', replicas: ['a1', 'b1'] }], { resyncMs: [HOUR_MS, HOUR_MS] })
+  for (const [target, backMs] of Object.entries({ a1: 60_000, b1: 120_000, b2: 60_000 })) {
+    site.apply({ kind: 'shutdown', target, backMs })
+    await site.wait(6_000)
+  }
+  await site.wait(260_000)
+  expect([site.isResyncing, site.harm([])]).toMatchObject([true, { violations: [], down: 0 }])
+})
+
+test('a VM continues if a node is lost just after its replica has reconnected to the other one', async () => {
+  const site = await siteOf([{ home: 'a2', replicas: ['a1', 'b1'] }], { paths: 2 })
+  const [mesh] = site.world.volumes as [Mesh]
+  const end = endTo(meshSideOn(mesh, 0) as MeshSide, 2)
+  site.apply({ kind: 'cut', from: 'a1', to: 'b1', isOneWay: false })
+  await site.wait(2_500)
+  site.apply({ kind: 'heal' })
+  while (end?.connection !== 'Connected') await site.world.timeline.runUntil(site.world.timeline.nowMs + 1)
+  site.apply({ kind: 'power-off', target: 'b' })
+  await site.wait(60_000)
+  expect([end.losses, site.harm([])]).toMatchObject([2, { violations: [], down: 0 }])
 })

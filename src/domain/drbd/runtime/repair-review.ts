@@ -3,7 +3,6 @@ import { type Connection, isSameData, isDisklessPeer } from '../model.ts'
 import { isCurrentReplica } from '../../../consensus/wire/storage-report.ts'
 import { type AccusationReading, accusedInFull, nextAccusations, suspectPeers } from '../volume/accusations.ts'
 import { nextBitmapUuids } from '../volume/bitmap-uuids.ts'
-import { isConfirmed } from '../volume/memory.ts'
 import { isWriting, nextMirrors } from '../volume/old-generation.ts'
 import { nextProgress } from '../volume/resync-progress.ts'
 import type { SavedVolume } from '../volume/saved-volume.ts'
@@ -77,7 +76,6 @@ export function reviewRepair(volume: UpVolume, volumes: Volumes, facts: RepairFa
   volume.bitmapUuids = nextBitmapUuids(volume.bitmapUuids, {
     ...reading,
     mayReconnect: (peer) => !isInDoubt && facts.mayReconnect?.(peer) === true,
-    isConfirmed: (peer) => isConfirmed(saved.memory?.get(peer)),
   })
   Object.assign(volume, { suspects, overruled, stalls, previous: resource, resync })
   const priority = suspects.size === 0 ? undefined : writerPriority(volume, facts)

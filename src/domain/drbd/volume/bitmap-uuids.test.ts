@@ -7,7 +7,7 @@ import { afterCheck, type BitmapUuids, isDue, nextBitmapUuids, type UuidReading 
 const AGREED: Said = { a1: {}, a2: {} }
 const withA1 = (a1: End = {}, own: Partial<Resource> = {}, a2 = WRITER): Resource =>
   volumeWith({ a1: { signals: { resyncedTo: 1 }, ...a1 }, a2 }, { signals: { last: 1 }, ...own })
-const allowed = { mayReconnect: () => true, isConfirmed: () => false }
+const allowed = { mayReconnect: () => true }
 const resynced = nextBitmapUuids(new Map(), { ...repairReading('b1', withA1(), { previous: undefined, said: AGREED }), ...allowed })
 
 const next = (before: BitmapUuids, resource: Resource, said = AGREED, change: Partial<UuidReading> = {}): BitmapUuids =>
@@ -40,10 +40,10 @@ test('a lost connection ends it, because the next handshake clears the UUID or u
   expect([withA1(AWAY), withA1({ losses: 1 })].map((resource) => next(resynced, resource).size)).toEqual([0, 0])
 })
 
-test('a reconnect lasts until the peer has confirmed the new connection, or for four minutes', () => {
-  const apart = next(new Map([['a1', { kind: 'stale', sinceMs: 0 }]]), withA1(AWAY), AGREED, { isConfirmed: () => true })
-  const changes = [{}, { isConfirmed: () => true }, { nowMs: 249_000 }]
-  expect(changes.map((change) => next(apart, withA1(), AGREED, change).get('a1')?.kind)).toEqual(['reconnecting', undefined, undefined])
+test('a reconnect lasts until the connection is back, or for four minutes', () => {
+  const apart = next(new Map([['a1', { kind: 'stale', sinceMs: 0 }]]), withA1(AWAY))
+  const later = [next(apart, withA1(AWAY)), next(apart, withA1()), next(apart, withA1(AWAY), AGREED, { nowMs: 249_000 })]
+  expect(later.map((one) => one.get('a1')?.kind)).toEqual(['reconnecting', undefined, undefined])
   expect(isDueAt(60_000, apart)).toBe(false)
 })
 

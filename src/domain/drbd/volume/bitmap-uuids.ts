@@ -9,9 +9,7 @@
  *   unchecked      `get-gi` shows a bitmap UUID               stale
  *   unchecked      it shows none, or the connection is lost   none
  *   stale          the connection is lost                     reconnecting
- *   reconnecting   the peer confirms the new connection       none
- *
- * A failover needs that confirmation, so no other volume is reconnected before it.
+ *   reconnecting   the connection is back                     none
  */
 import { type Connection, connectionTo, hasDisk, isConnectedUpToDate, isDisklessPeer, markedKib } from '../model.ts'
 import { MAX_HOLD_MS, REPORT_EVERY_MS, STALLED_AFTER_MS } from '../times.ts'
@@ -29,7 +27,6 @@ export type BitmapUuids = ReadonlyMap<string, BitmapUuid>
 export interface UuidReading extends RepairReading {
   /** No replica is in doubt, no migration is prepared, both nodes vote, and this agent may repair. */
   readonly mayReconnect: (peer: string) => boolean
-  readonly isConfirmed: (peer: string) => boolean
 }
 
 /** A diskless VM writes, every node is connected, and each has just reported no mark, no hanging write and no freeze. */
@@ -54,12 +51,12 @@ function nextOf(
   { peer, connectionState, losses, signals }: Connection,
   reading: UuidReading,
 ): BitmapUuid | undefined {
-  const { previous, nowMs, mayReconnect, isConfirmed } = reading
+  const { previous, nowMs, mayReconnect } = reading
   const isNewResync = isNew(signals?.resyncedTo, reading)
   const known = isNewResync ? ({ kind: 'unchecked', sinceMs: Infinity } as const) : before
   if (known === undefined) return undefined
   const isLost = connectionState !== 'Connected' || (!isNewResync && losses !== (previous && connectionTo(previous, peer))?.losses)
-  if (known.kind === 'reconnecting') return (isLost || !isConfirmed(peer)) && nowMs - known.sinceMs < MAX_HOLD_MS ? known : undefined
+  if (known.kind === 'reconnecting') return isLost && nowMs - known.sinceMs < MAX_HOLD_MS ? known : undefined
   if (isLost) return known.kind === 'stale' ? { kind: 'reconnecting', sinceMs: nowMs } : undefined
   return { ...known, sinceMs: mayReconnect(peer) && isQuiet(reading) ? Math.min(known.sinceMs, nowMs) : Infinity }
 }

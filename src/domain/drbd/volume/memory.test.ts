@@ -2,10 +2,10 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { readingOf, remembered } from '../../../../test/support/survivor-views.ts'
-import { distrust, isConfirmed, isSameMemory, isTrusted, type Reading, remember } from './memory.ts'
+import { distrust, isConfirmed, isSameMemory, isTrusted, type PeerMemory, type Reading, remember } from './memory.ts'
 import { type Connection, connectionStates, type Resource } from '../model.ts'
 import { parseStatus } from '../adapter/status.ts'
-import { AWAY, volumeWith, WRITER } from '../../../../test/support/repair-readings.ts'
+import { AWAY, type End, volumeWith, WRITER } from '../../../../test/support/repair-readings.ts'
 
 const recorded = (name: string): Resource => {
   const [resource] = parseStatus(readFileSync(join(import.meta.dirname, '../fixtures', name), 'utf8'))
@@ -205,4 +205,15 @@ test('a peer’s freeze mode is remembered only if it states it, and this node m
 test('a connection that was up before this process began does not count as new', () => {
   const restored = remembered(['b1'], { lostAtMs: undefined, connectedAtMs: undefined })
   expect(remember(restored, readingOf(volumeWith({ b1: {} }), 300)).get('b1')?.connectedAtMs).toBe(-Infinity)
+})
+
+test('a confirmation outlasts a reconnect only beside one writer that has stayed connected and confirms', () => {
+  const after = (writer: Partial<PeerMemory>, peer: Partial<PeerMemory> = {}, b1: End = {}) => {
+    const steady = remembered(['a2'], { isClient: true, lostAtMs: undefined, connectedAtMs: 50, losses: 0, ...writer })
+    const memory = new Map([...remembered(['b1'], { lostAtMs: 100, connectedAtMs: 50, ...peer }), ...steady])
+    return remember(memory, readingOf(volumeWith({ b1, a2: WRITER }), 300, { statementOf: () => undefined })).get('b1')?.confirmation
+  }
+  const writers = [{ connectedAtMs: 200 }, { losses: -1 }, { confirmation: 'unconfirmed' } as const].map((writer) => after(writer))
+  const peers = [after({}, { primaryInEpoch: 0 }), after({}, {}, { peerRole: 'Primary' })]
+  expect([after({}), new Set([...writers, ...peers])]).toEqual(['confirmed', new Set(['unconfirmed'])])
 })

@@ -1,12 +1,14 @@
 /**
  * Remembers each connection, because DRBD forgets its state when it drops. The verdict (verdict.ts) is built on this. Pure.
  *
- * Invariant: a confirmation is about the latest connection to that peer, and dates from after this node's last fence.
+ * Invariant: a confirmation dates from after this node's last fence. It is about the latest connection to that peer, or a writer has
+ * confirmed this replica ever since.
  *
  *   event                                                              confirmation
  *   connected, and the local disk is not UpToDate                      none
  *   connected and UpToDate, no report on this connection says so       unconfirmed; none while the replica may not be trusted
  *   the peer's report on this connection calls the replica UpToDate    confirmed; followed while the replica may not be trusted
+ *   a Secondary reconnects, and the writer has stayed and confirms     confirmed stays
  *   a new agent finds the connection up                                confirmed becomes restored
  *   the connection is lost                                             restored becomes unconfirmed; the others stay
  *   a later connection came and went unseen                            confirmed becomes unconfirmed, and followed becomes none
@@ -107,7 +109,7 @@ export function remember(memory: ReplicaMemory, reading: Reading): ReplicaMemory
   const next = new Map<string, PeerMemory>()
   for (const { peer, connectionState } of resource.connections) {
     const known = memory.get(peer)
-    if (connectionState === 'Connected') next.set(peer, whileConnected(known ?? NOTHING_KNOWN, peer, reading))
+    if (connectionState === 'Connected') next.set(peer, whileConnected(known ?? NOTHING_KNOWN, peer, memory, reading))
     else if (known !== undefined) next.set(peer, whileAway(known, peer, reading))
   }
   // A diskless Secondary has no data of its own, and reads only from the replicas that it is connected to.
@@ -150,7 +152,21 @@ function noticedByPeer(
   return { hasPeerNoticed: known.hasPeerNoticed || (statement?.losses ?? -1) > (formerPeerLosses ?? Infinity), formerPeerLosses }
 }
 
-function whileConnected(known: PeerMemory, peer: string, reading: Reading): PeerMemory {
+/** Whether another node, the only writer, has stayed connected since before that peer was lost, and confirms that it writes to this replica. */
+function hasSteadyWriter(
+  { lostAtMs = Infinity, primaryInEpoch }: PeerMemory,
+  peer: string,
+  memory: ReplicaMemory,
+  resource: Resource,
+): boolean {
+  const [writer, second] = resource.connections.filter(({ peerRole }) => peerRole === 'Primary')
+  if (writer === undefined || second !== undefined || writer.peer === peer || primaryInEpoch !== undefined) return false
+  const known = memory.get(writer.peer)
+  const isSteady = known?.lostAtMs === undefined && known?.losses === (writer.losses ?? 0) && (known.connectedAtMs ?? Infinity) < lostAtMs
+  return isSteady && known.confirmation === 'confirmed'
+}
+
+function whileConnected(known: PeerMemory, peer: string, memory: ReplicaMemory, reading: Reading): PeerMemory {
   const { resource, readAtMs, statementOf } = reading
   const isUpToDate = resource.volumes.length > 0 && resource.volumes.every(({ diskState }) => diskState === 'UpToDate')
   const connection = resource.connections.find((one) => one.peer === peer)
@@ -177,7 +193,9 @@ function whileConnected(known: PeerMemory, peer: string, reading: Reading): Peer
     statement?.isConnected === true && (hasPeerNoticed || statement.receivedAtMs - connectedAtMs >= MAX_REPORTED_READING_AGE_MS)
   const hasPeerFreezeMode = isOfThisConnection ? statement.hasFreezeMode : !isNew && known.hasPeerFreezeMode
   // Without a report on this connection, the last one stands for as long as the connection does.
-  const stands = !isNew && (isConfirmed(known) || (known.confirmation === 'followed' && statement === undefined))
+  const stands = isNew
+    ? known.confirmation === 'confirmed' && hasSteadyWriter(known, peer, memory, resource)
+    : isConfirmed(known) || (known.confirmation === 'followed' && statement === undefined)
   const report = isOfThisConnection ? (statement.isUpToDate ? 'fresh' : undefined) : stands ? 'earlier' : undefined
   return {
     confirmation: isUpToDate ? confirmationAfter(known, report, mayTrust) : 'none',
