@@ -182,6 +182,7 @@ describe('a diskless writer that has lost the replica a1 after 20 s', () => {
     ['is Consistent', keptOut(CONSISTENT)],
     ['is Inconsistent, and b1 is lost too', keptOut(INCOMPLETE, { b1: AWAY })],
     ['is Inconsistent, and its source was the only replica', keptOut(INCOMPLETE, { b1: AWAY, peers: ['b1'] })],
+    ['is silent, and b1 was the only replica', keptOut(undefined, { b1: AWAY, peers: ['b1'], heardAtMs: 0 })],
     ['has no disk, and b1 is lost too', keptOut(DETACHED, { b1: AWAY })],
   ])('keeps it out while it %s', (_, peers) => {
     expect(peers).toEqual(['a1'])

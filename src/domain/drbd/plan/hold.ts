@@ -120,7 +120,7 @@ export function unreadyReplicas(
   const isUnready = ({ peer }: Connection): boolean => {
     const report = reportOf(peer)
     // A generation is due only if the writer still had a replica when it lost one. But DRBD would call a resync target UpToDate.
-    if (mirrors.peers.length < 2) return !hasData && report?.ends[0]?.repair?.isIncomplete === true
+    if (mirrors.peers.length < 2) return !hasData && !mirrors.peers.includes(peer) && mayBeIncomplete(report?.ends[0])
     const lostAtMs = Math.max(memory?.get(peer)?.lostAtMs ?? nowMs, firstReadAtMs)
     // An agent that was silent before the connection was lost says nothing about its node.
     if (report === undefined) return lastReportAtMs(peer) > lostAtMs - REPORT_AGE_MS && (!hasData || nowMs - lostAtMs < MAX_HOLD_MS)
@@ -131,6 +131,8 @@ export function unreadyReplicas(
   }
   return namesOf(resource.connections.filter((one) => one.connectionState !== 'Connected' && !isDisklessPeer(one) && isUnready(one)))
 }
+
+const mayBeIncomplete = (end: StorageEntry | undefined): boolean => end === undefined || end.repair?.isIncomplete === true
 
 const namesOf = (connections: readonly Connection[]): ReadonlySet<string> => new Set(connections.map(({ peer }) => peer))
 

@@ -32,9 +32,11 @@ export interface GenerationFacts {
 const isBeforeThis = ({ self, fenced }: Pick<GenerationFacts, 'self' | 'fenced'>, one: Connection): boolean =>
   one.peer < self && !fenced.has(one.peer) && isConnectedUpToDate(one)
 
+/** @param isWritten a survivor has written without a lost replica, which starts the generation too */
 export function nextNewGeneration(
   before: NewGeneration | undefined,
   facts: Omit<GenerationFacts, 'statedFreezeMode'>,
+  isWritten: boolean,
 ): NewGeneration | undefined {
   const { resource, memory, fenced, reportOf } = facts
   if (fenced.size === 0) return undefined
@@ -42,7 +44,7 @@ export function nextNewGeneration(
   if (writerEpoch > (before?.writerEpoch ?? -1)) return { writerEpoch, isDue: true }
   const hasTakenOver = (one: Connection): boolean =>
     isBeforeThis(facts, one) && reportOf(one.peer)?.some(({ isUnlocked }) => isUnlocked) === true
-  return before?.isDue === true && resource.connections.some(hasTakenOver) ? { ...before, isDue: false } : before
+  return before?.isDue === true && (isWritten || resource.connections.some(hasTakenOver)) ? { ...before, isDue: false } : before
 }
 
 /** Without freeze mode, the fenced side may have acknowledged writes that a resync from it would save. */
@@ -63,7 +65,7 @@ export function awaitsGeneration(facts: GenerationFacts, isDue: boolean, lost: C
   const startsAtThaw = ({ peer }: Connection): boolean =>
     (memory.get(peer)?.connectedAtMs ?? Infinity) <= (memory.get(lost.peer)?.lostAtMs ?? -Infinity) &&
     reportOf(peer)?.some(({ isFrozen }) => isFrozen) !== false
-  return writers.some(startsAtThaw) || (isDue && writers.length === 0)
+  return isDue || writers.some(startsAtThaw)
 }
 
 /** The last step of a takeover from the writer. The command also lifts every suspension, so nothing may be suspended or about to be. */

@@ -48,7 +48,7 @@ export function nextStep(facts: PlanFacts, snapshot: KnownDrbd, resource: Resour
   const repair =
     reads ??
     planHold(resource, holdOf(facts, membership, resource), { memory: saved.memory, hasFirewall, nowMs }) ??
-    planReconnect(resource, stalls, nowMs) ??
+    planReconnect(view, stalls, nowMs) ??
     (copies && planRetry(resource, refusals, mayConnect, nowMs)) ??
     planPause(view, copies && saved.suspicion?.kind) ??
     (copies && planCopy(view)) ??

@@ -187,10 +187,16 @@ export function planReads(view: RepairView, isAboutToThaw: boolean): Run | undef
 }
 
 /** A new handshake makes both ends agree on the resync. The agent connects again what it has disconnected (connections.ts). */
-export function planReconnect(resource: Resource, stalls: Stalls, nowMs: number): Run | undefined {
+export function planReconnect(
+  { resource, reportOf }: Pick<RepairView, 'resource' | 'reportOf'>,
+  stalls: Stalls,
+  nowMs: number,
+): Run | undefined {
   const mayReconnect = (one: Connection): boolean => {
     const stall = stalls.get(one.peer)
     if (stall?.kind === 'half-open') return one.connectionState === 'Connecting'
+    // The writer's agent must know which writes the handshake may erase (../volume/accusations.ts).
+    if (one.peerRole === 'Primary' && reportOf(one.peer)?.[0]?.repair === undefined) return false
     const writers = [...(resource.role === 'Primary' ? [resource] : []), ...(one.peerRole === 'Primary' ? [one] : [])]
     // A Primary is frozen until the connection is back, so it gets one attempt. One that depends on the other's disk gets none.
     return writers.length === 0 || (writers.length === 1 && writers.every(isComplete) && stall?.waitedMs === 0)

@@ -140,7 +140,8 @@ function isTooEarly(facts: PlanFacts, membership: Membership, resource: Resource
   const [self, lost] = [state.self.node, connectionTo(resource, node)]
   if (lost === undefined || nowMs - learnedAtMs >= MAX_GENERATION_WAIT_MS || !isStillCurrent(saved.verdict, membership, self)) return false
   const statedFreezeMode = statedPeers(saved, membership)
-  return awaitsGeneration({ resource, self, memory, fenced, statedFreezeMode, reportOf }, facts.isNewGenerationDue, lost)
+  const unused: Resource = saved.isTaken && !facts.isInUse() ? { ...resource, role: 'Secondary' } : resource
+  return awaitsGeneration({ resource: unused, self, memory, fenced, statedFreezeMode, reportOf }, facts.isNewGenerationDue, lost)
 }
 
 /** @param rule of hold.ts */

@@ -109,7 +109,8 @@ export class VolumeReview {
     volumes.change(volume, { memory }, !isSameMemory(before, memory))
     const reportOf = (peer: string) => now && peers.on(name, peer as NodeId, now, nowMs)
     const lost = { resource, self: this.#self, memory: before, fenced: state.epoch.fences }
-    volume.newGeneration = nextNewGeneration(volume.newGeneration, { ...lost, reportOf: (peer) => reportOf(peer)?.ends })
+    const isWritten = saved.awaitingResync !== undefined
+    volume.newGeneration = nextNewGeneration(volume.newGeneration, { ...lost, reportOf: (peer) => reportOf(peer)?.ends }, isWritten)
     const mayWrite = (peer: string): boolean =>
       isUnfenced(peer) && (reportOf(peer)?.ends.some(({ isFrozen, isPeerUpToDate }) => !isFrozen || isPeerUpToDate) ?? true)
     volumes.change(volume, afterLostWrites(volume.saved, resource, mayWrite))

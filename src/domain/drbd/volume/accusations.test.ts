@@ -65,6 +65,13 @@ describe('a peer is accused', () => {
     expect([afterAbsence({ role: 'Primary' }), afterAbsence({})]).toEqual(['full', undefined])
   })
 
+  test('in full if a reconnect erases the marks of a Primary that waited to send its bitmap', () => {
+    const own = { role: 'Primary' } as const
+    const stuck = volumeWith({ b1: { replicationState: 'WFBitMapS', peerDiskState: 'Consistent', outOfSyncKib: 4 } }, own)
+    const after = (b1: End) => need(volumeWith({ b1 }, own), { previous: stuck }, next(stuck, { previous: stuck }))
+    expect([after({}), after({ resyncs: 1 })]).toEqual(['full', undefined])
+  })
+
   test('but not by a fenced node, if it is a current survivor', () => {
     const returned = (isOwnUpToDate: boolean) =>
       need(

@@ -75,7 +75,12 @@ export function nextAccusations(before: Accusations, reading: AccusationReading)
       before.awaitingResync?.has(peer) === true && !isResynced(connection, reading) && !isNew(connection.signals?.resyncedFrom, reading)
     // A short resync would look like none.
     const isUndecided = resource.isAheadOfEvents === true
-    if (wasAwaited ? isUndecided || !isConnectedUpToDate(connection) : missesWrites(connection, reading)) awaitingResync.add(peer)
+    if (
+      wasAwaited
+        ? isUndecided || !isConnectedUpToDate(connection)
+        : missesWrites(connection, reading) || isWrittenAround(resource, connection)
+    )
+      awaitingResync.add(peer)
     const known = before.accused?.get(peer)
     const seen = isDiskless(resource) ? undefined : sighting(connection, wasAwaited && !isUndecided, reading)
     const found = seen && known?.need !== 'full' ? { ...seen, signal: known?.signal ?? seen.signal, atMs: nowMs } : known
@@ -162,6 +167,10 @@ const missesWrites = (connection: Connection, reading: AccusationReading): boole
   !hasDisk(connection, 'Inconsistent') &&
   // A new process has not seen the marks grow.
   (hasGainedMarks(connection, reading, true) || (reading.previous === undefined && isSkippedPeer(connection) && markedKib(connection) > 0))
+
+/** A Primary that waits to send its bitmap only marks its writes. If that hangs, a reconnect can erase the marks. */
+const isWrittenAround = ({ role }: Resource, connection: Connection): boolean =>
+  role === 'Primary' && markedKib(connection) > 0 && connection.volumes.some(({ replicationState }) => replicationState === 'WFBitMapS')
 
 /** A peer that cannot reach the Primary is Outdated too, but DRBD resyncs that one. */
 const isSkipped = (resource: Resource, connection: Connection): boolean =>

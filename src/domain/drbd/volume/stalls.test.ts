@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest'
 import { AWAY, type End, repairReading, volumeWith, WRITER } from '../../../../test/support/repair-readings.ts'
+import { storageEntry } from '../../../../test/support/storage-entry.ts'
 import type { Resource } from '../model.ts'
 import { planReconnect } from '../plan/repair.ts'
 import { isStuckForGood, nextDiffering, nextStalls, type Stalls } from './stalls.ts'
@@ -10,7 +11,7 @@ const marked = withB1({ outOfSyncKib: 64 })
 const after = (...readings: readonly (readonly [Resource, number])[]): Stalls =>
   readings.reduce<Stalls>((stalls, [resource, nowMs]) => nextStalls(stalls, repairReading('a1', resource, { nowMs })), new Map())
 const reconnects = (resource: Resource, nowMs: number, stalls = after([resource, 0])) =>
-  planReconnect(resource, stalls, nowMs) !== undefined
+  planReconnect({ resource, reportOf: () => [storageEntry('a1', { repair: {} })] }, stalls, nowMs) !== undefined
 
 test.each([
   ['waits for a bitmap', stuck],
@@ -53,6 +54,11 @@ test.each([
 ])('stuck replicas are reconnected only once if %s is Primary', (_, resource) => {
   const again = after([resource, 0], [withB1(AWAY), 10_000], [resource, 11_000])
   expect([reconnects(resource, 10_000), reconnects(resource, 600_000, again)]).toEqual([true, false])
+})
+
+test('nothing is reconnected while the agent of a Primary peer is silent', () => {
+  const resource = withB1({ replicationState: 'WFBitMapT', peerRole: 'Primary' })
+  expect(planReconnect({ resource, reportOf: () => undefined }, after([resource, 0]), 10_000)).toBeUndefined()
 })
 
 test('a replica that is stuck again gets twice the time, and raises an alarm', () => {
