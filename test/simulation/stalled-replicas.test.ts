@@ -183,3 +183,17 @@ test('if an operator chooses both of two replicas that differ, the next choice d
   await site.wait(20_000)
   expect([alarmsOf(site), site.world.counts.get('drbd copy-all'), site.harm([]).violations]).toEqual([[], 1, []])
 })
+
+test.each([
+  ['Outdated', 'Connected'],
+  ['UpToDate', 'StandAlone'],
+] as const)('a refused connection of an %s replica with marks to the writer is %s later', async (disk, connection) => {
+  const site = await siteWithVmOn('b1')
+  const [mesh, side, end] = endOf(site, 'a1', 'b1')
+  for (const ends of [endOf(site, 'a1', 'b1'), endOf(site, 'b1', 'a1')]) loseEnd(...ends, { frozen: () => undefined })
+  Object.assign(end, { connection: 'StandAlone', marks: 16 })
+  side.disk = disk
+  mesh.changes += 1
+  await site.wait(15_000)
+  expect(end.connection).toBe(connection)
+})

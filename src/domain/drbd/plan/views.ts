@@ -11,6 +11,7 @@ import { optionsOf } from '../volume/freeze-mode.ts'
 import {
   type Connection,
   connectionTo,
+  hasDisk,
   isAllConnected,
   isResyncTarget,
   isConnectedUpToDate,
@@ -163,12 +164,14 @@ const isVoterIn = (membership: Membership, node: string): boolean => memberOf(me
 export function mayRetry(facts: PlanFacts, membership: Membership, resource: Resource, connection: Connection): boolean {
   const { peer } = connection
   const view = connectionView(facts, membership, resource)
-  // DRBD never lets a Primary discard its data.
+  const [end] = reportOn(facts, membership, resource.name, peer) ?? []
+  // DRBD never lets a Primary discard its data. An Outdated replica has marks after any crash, and the writer may be frozen for it.
   const mayBeSplit =
     resource.role !== 'Primary' &&
     markedKib(connection) > 0 &&
     optionsOf(facts.shown, connection)?.allowTwoPrimaries !== true &&
-    reportOn(facts, membership, resource.name, peer)?.[0]?.isOwnUpToDate !== false
+    end?.isOwnUpToDate !== false &&
+    !(hasDisk(resource, 'Outdated') && end?.isPrimary === true)
   const isLeftToDrbd = targetState(view, peer) === 'unchanged' && !view.held.has(peer) && !view.tried.has(peer)
   return isLeftToDrbd && !mayBeSplit && mayBeRead(facts, membership, resource, peer as NodeId)
 }
