@@ -184,7 +184,7 @@ function meet(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): void {
       mesh.isRaceDue = false
     }
     const isCompared = other.disk === 'Consistent' && side.part === 'replica' && !waitsForReplica(mesh, other)
-    if (end.isSkipped || isCompared) other.disk = 'UpToDate'
+    if (end.isSkipped || isCompared) other.disk = isCompared && hasNewerPeer(mesh, other) ? 'Outdated' : 'UpToDate'
     // A diskless writer accepts only a replica of its own generation, which is therefore the newest.
     if ((other.disk === 'Outdated' || other.disk === 'Consistent') && side.isPrimary) other.disk = 'UpToDate'
     const isInTime = side.isPrimary && side.isFrozen && other.disk === 'UpToDate' && !end.isSkipped && !end.isPassedOver
@@ -248,6 +248,10 @@ function keepGeneration(mesh: Mesh, side: MeshSide): void {
   if (!mesh.isFreezeMode || !side.isPrimary || side.part === 'replica' || feedOf(mesh, side) !== undefined) return
   side.leftOut = mesh.sides.filter(({ part, claim }) => part === 'replica' && claim === side.claim).map(({ node }) => node)
 }
+
+/** A Consistent disk gets no writes, and does not adopt the writer's new generation. */
+const hasNewerPeer = (mesh: Mesh, side: MeshSide): boolean =>
+  linkedPeers(mesh, side).some(({ disk, claim }) => disk === 'UpToDate' && claim !== side.claim && contains(claim, side.claim))
 
 const isDetached = ({ part, disk }: MeshSide): boolean => part === 'replica' && disk === 'Diskless'
 
