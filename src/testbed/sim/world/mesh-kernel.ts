@@ -284,6 +284,8 @@ function joinDisks(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): bo
     if (end?.hasStaleUuid === true && end.peer === target?.node) mesh.needlessCopies = (mesh.needlessCopies ?? 0) + 1
     if (end) end.hasStaleUuid = false
   }
+  // Two resync targets keep their marks for the source.
+  if (target === undefined && a.disk === 'Inconsistent') return true
   if (target === undefined) {
     for (const side of [a, b]) if (hasGap(side)) side.isGapHidden = true
     clearMarks(a, b)
