@@ -186,6 +186,7 @@ test('if an operator chooses both of two replicas that differ, the next choice d
 
 test.each([
   ['Outdated', 'Connected'],
+  ['Inconsistent', 'Connected'],
   ['UpToDate', 'StandAlone'],
 ] as const)('a refused connection of an %s replica with marks to the writer is %s later', async (disk, connection) => {
   const site = await siteWithVmOn('b1')

@@ -11,8 +11,8 @@ import { optionsOf } from '../volume/freeze-mode.ts'
 import {
   type Connection,
   connectionTo,
-  hasDisk,
   isAllConnected,
+  isComplete,
   isResyncTarget,
   isConnectedUpToDate,
   isDetached,
@@ -165,13 +165,13 @@ export function mayRetry(facts: PlanFacts, membership: Membership, resource: Res
   const { peer } = connection
   const view = connectionView(facts, membership, resource)
   const [end] = reportOn(facts, membership, resource.name, peer) ?? []
-  // DRBD never lets a Primary discard its data. An Outdated replica has marks after any crash, and the writer may be frozen for it.
+  // DRBD never lets a Primary discard its data. A replica that is behind has marks after any crash or resync.
   const mayBeSplit =
     resource.role !== 'Primary' &&
     markedKib(connection) > 0 &&
     optionsOf(facts.shown, connection)?.allowTwoPrimaries !== true &&
     end?.isOwnUpToDate !== false &&
-    !(hasDisk(resource, 'Outdated') && end?.isPrimary === true)
+    (isComplete(resource) || end?.isPrimary !== true)
   const isLeftToDrbd = targetState(view, peer) === 'unchanged' && !view.held.has(peer) && !view.tried.has(peer)
   return isLeftToDrbd && !mayBeSplit && mayBeRead(facts, membership, resource, peer as NodeId)
 }
