@@ -214,12 +214,12 @@ test('a diskless VM starts after a shutdown of all its nodes, although one repli
 test('a VM continues if a node is lost just after its replica has reconnected to the other one', async () => {
   const site = await siteOf([{ home: 'a2', replicas: ['a1', 'b1'] }], { paths: 2 })
   const [mesh] = site.world.volumes as [Mesh]
-  const end = endTo(meshSideOn(mesh, 0) as MeshSide, 2)
+  const end = () => endTo(meshSideOn(mesh, 0) as MeshSide, 2)
   site.apply({ kind: 'cut', from: 'a1', to: 'b1', isOneWay: false })
   await site.wait(2_500)
   site.apply({ kind: 'heal' })
-  while (end?.connection !== 'Connected') await site.world.timeline.runUntil(site.world.timeline.nowMs + 1)
+  while (end()?.connection !== 'Connected') await site.world.timeline.runUntil(site.world.timeline.nowMs + 1)
   site.apply({ kind: 'power-off', target: 'b' })
   await site.wait(60_000)
-  expect([end.losses, site.harm([])]).toMatchObject([2, { violations: [], down: 0 }])
+  expect([end()?.losses, site.harm([])]).toMatchObject([2, { violations: [], down: 0 }])
 })
