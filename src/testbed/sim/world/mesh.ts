@@ -357,7 +357,9 @@ export function openMesh(mesh: Mesh, node: number): void {
   side.isPrimary = true
   side.leftOut = undefined
   side.mirrors = undefined
-  if (side.disk === 'Consistent') side.disk = 'UpToDate'
+  // Seen on DRBD 9.3.3: the connected replicas of that generation rise with it.
+  const raised = side.disk === 'Consistent' ? [side, ...linkedPeers(mesh, side)] : []
+  for (const one of raised) if (one.disk === 'Consistent' && one.claim === side.claim) one.disk = 'UpToDate'
   if (side.disk === 'Diskless') side.claim = feedOf(mesh, side)?.claim
 }
 
