@@ -118,6 +118,15 @@ describe('the diskless writer', () => {
     expect([readsWith({ peerDiskState: 'Inconsistent' }), readsWith(AWAY)]).toEqual(['reads-on', undefined])
   })
 
+  test('does not read it again for a suspicion of the other replica, until a mark shows', () => {
+    const suspects = new Map([
+      ['a1', 'marks'],
+      ['b1', 'full'],
+    ] as const)
+    const readsIf = (repair: object) => reads(writer(), { ...isOff, suspects, reportOf: () => [storageEntry('a1', { repair })] })
+    expect([readsIf({}), readsIf({ hasMarks: true })]).toEqual([undefined, 'reads-on'])
+  })
+
   test('stops reading a late replica while it is frozen, unless that will be its only one', () => {
     const [frozen, late] = [writer(AWAY, true), { suspects: new Map(), late: new Set(['b1']), mirrors: ['a1'] }]
     const withQuorum = { ...late, shown: shownOf(frozen, [], 'majority') }

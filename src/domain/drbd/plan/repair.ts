@@ -150,6 +150,16 @@ function mayStopReading(view: RepairView): boolean {
   return resource.role === 'Primary' && isDiskless(resource) && resource.connections.some(isReadable)
 }
 
+/** A suspicion without any mark usually ends within seconds, and orders no copy. That replica is better than one that needs a full copy. */
+function readsUnmarkedSuspect({ resource, suspects, unread, reportOf }: RepairView): boolean {
+  const { connections } = resource
+  const isMarked = (peer: string): boolean =>
+    connections.some((one) => reportOf(one.peer)?.some((end) => end.peer === peer && end.repair?.hasMarks === true))
+  return connections.some(
+    (one) => isConnectedUpToDate(one) && !unread.has(one.peer) && suspects.get(one.peer) === 'marks' && !isMarked(one.peer),
+  )
+}
+
 /**
  * Whether a frozen writer will have a replica to read when DRBD thaws it. DRBD also thaws it for one that returns incomplete or Outdated, and
  * then fails each read. Only a writer that is suspended for lack of data waits until an Outdated one is UpToDate.
@@ -176,7 +186,8 @@ export function planReads(view: RepairView, isAboutToThaw: boolean): Run | undef
     const { peer, peerNodeId } = connection
     const target = { resource: resource.name, peer, peerNodeId }
     const isOffWhileFrozen = unread.has(peer) || (view.mirrors !== undefined && canStopReads(shown, connection))
-    const isUnwanted = isSuspectPeer(view, peer) && (mayStop || (isOffWhileFrozen && mayStayOff))
+    const isWorse = unread.has(peer) && suspects.get(peer) === 'full' && readsUnmarkedSuspect(view)
+    const isUnwanted = isSuspectPeer(view, peer) && (mayStop || isWorse || (isOffWhileFrozen && mayStayOff))
     // LINSTOR's adjust turns reads on again.
     if (isUnwanted && optionsOf(shown, connection)?.allowRemoteRead === true)
       return { kind: 'run', command: { kind: 'reads-off', ...target }, why: `the replica on ${peer} may lack writes` }
