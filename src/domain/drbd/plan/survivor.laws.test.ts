@@ -113,6 +113,7 @@ describe('in any state, a planner', () => {
       dependent: nodes,
       detached: fc.constant(new Set<string>()),
       hasCurrentSource: fc.boolean(),
+      reportingTargets: nodes,
       unreadable: fc.constant(new Set<string>()),
       held: nodes,
       isSuspect: fc.boolean(),

@@ -20,7 +20,7 @@ test.each([
   const node = nodeId('b1')
   const page = { kind: 'storage-report', epoch: membership.epoch, sequence: 1, page: 0, pages: 1, entries: [] } as const
   const reports = withPage(NO_REPORTS, { node, incarnation: lifeOf(node), life: 'one' }, page, 0)
-  const facts = { state: made.state, saved: NEW_VOLUME, reports, tried: new Set(), nowMs: 0 }
+  const facts = { state: made.state, saved: NEW_VOLUME, reports, tried: new Set(), ordered: new Set(), nowMs: 0 }
   const resource = { name: 'pvc-1', volumes: [{ diskState: 'UpToDate', isClient: false }], connections: [] }
   expect(connectionView(facts as never, membership, resource as never).rejoining.has(node)).toBe(isAllowed)
 })
