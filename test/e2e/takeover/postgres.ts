@@ -1,6 +1,16 @@
 /** A PostgreSQL instance with the shipped settings, roles and scripts. */
 import { execFile, execFileSync } from 'node:child_process'
-import { appendFileSync, chmodSync, chownSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import {
+  appendFileSync,
+  chmodSync,
+  chownSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  realpathSync,
+  writeFileSync,
+} from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { Client, type QueryResultRow } from 'pg'
@@ -71,6 +81,18 @@ async function ask<Row extends QueryResultRow>(connectionString: string, text: s
   }
 }
 
+/** @returns whether no process was left in that working directory */
+function killProcessesIn(directory: string): boolean {
+  const isKilled = (pid: string): boolean => {
+    try {
+      return readlinkSync(`/proc/${pid}/cwd`) === directory && process.kill(Number(pid), 'SIGKILL')
+    } catch {
+      return false
+    }
+  }
+  return readdirSync('/proc').filter((entry) => /^\d+$/.test(entry) && isKilled(entry)).length === 0
+}
+
 export function createPostgres(keeper: ProcessKeeper, place: PostgresPlace): Postgres {
   const { name, otherName, port, toOther } = place
   const programs = place.programs ?? process.env['ROOMFENCE_POSTGRES'] ?? newestOfDebian()
@@ -117,8 +139,15 @@ export function createPostgres(keeper: ProcessKeeper, place: PostgresPlace): Pos
   const beforeKine = superuser.replace(/kine$/, 'postgres')
   const launch = async (): Promise<void> => {
     const [command, ...args] = commandOf('postgres', ['-D', data, '-p', String(port)])
-    running = keeper.start({ name: `postgres-${name}`, command, args, directory: home })
-    await until(`PostgreSQL of ${name} answers`, 30_000, async () => ask(beforeKine, 'select 1'), 50)
+    const started = (running = keeper.start({ name: `postgres-${name}`, command, args, directory: home }))
+    await until(`PostgreSQL of ${name} answers`, 30_000, async () => ask(beforeKine, 'select 1'), 50).catch((cause: unknown) => {
+      throw new Error(`PostgreSQL of ${name} did not start:\n${started.logTail()}`, { cause })
+    })
+  }
+  /** Each child has a process group of its own. A new instance refuses to start while one of them holds the shared memory. */
+  const kill = async (): Promise<void> => {
+    await running?.kill()
+    await until(`the children of PostgreSQL of ${name} end`, 30_000, () => killProcessesIn(join(realpathSync(home), 'data')), 20)
   }
   const start = async (): Promise<void> => {
     await runShipped('hold-datastore.sh', [data, other])
@@ -131,7 +160,7 @@ export function createPostgres(keeper: ProcessKeeper, place: PostgresPlace): Pos
     data,
     passfile,
     start,
-    kill: async () => running?.kill(),
+    kill,
     query: async (text) => ask(connection, text),
     asSuperuser: async (text) => ask(superuser, text, 60_000),
     configure: (lines) => appendFileSync(configuration, `${lines}\n`),
@@ -148,7 +177,7 @@ export function createPostgres(keeper: ProcessKeeper, place: PostgresPlace): Pos
       waitFor(otherName)
     },
     follow: async () => {
-      await running?.kill()
+      await kill()
       await runShipped('make-anew.sh', ['unit', data, other, otherName])
       await start()
     },
