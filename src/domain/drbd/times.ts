@@ -44,6 +44,9 @@ export const DEFAULT_PING = { pingIntMs: 10_000, pingTimeoutMs: 500 } as const
 
 // Connections.
 
+/** How long after a new epoch a fenced replica waits for the survivors' new data generation. Not measured with many volumes. */
+export const MAX_GENERATION_WAIT_MS = 10_000
+
 /** How long a writer waits for a replica that is back. At least DRBD's default `connect-int`; the VM stays frozen meanwhile. */
 export const RECONNECT_TIMEOUT_MS = 10_000
 /** The time between two attempts to connect. More than a handshake, after which StandAlone means a refusal; a refused peer waits this long. */
@@ -89,6 +92,3 @@ export const IDLE_RESYNC_MS = 600_000
 
 /** An unchanged, healthy volume is at rest after this time. More than any time for which a rule waits on such a volume; each review costs CPU. */
 export const AT_REST_AFTER_MS = 12_000
-
-/** How long after a new epoch a fenced replica waits for the survivors' new data generation. It must end before a node is un-fenced. */
-export const MAX_GENERATION_WAIT_MS = 10_000

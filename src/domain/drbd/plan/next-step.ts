@@ -92,7 +92,7 @@ const AFTER_A_LOSS: readonly ((takeover: Takeover) => NextStep | undefined)[] = 
   ({ view }) => doubtWithoutLosers(view),
   // This opens the volume to a new writer, so it needs all of the above to be settled.
   ({ facts, membership, view }) => unlockWithoutTieBreaker(facts, membership, view),
-  // No VM restarts before this has ended, so none meets the promotion.
+  // This node releases the VM only afterwards. A start that another survivor releases can still meet the promotion.
   ({ facts, view }) => (facts.isNewGenerationDue && !facts.isInUse() ? planNewGeneration(view, facts.state.self.node) : undefined),
 ]
 

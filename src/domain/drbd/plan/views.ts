@@ -141,8 +141,11 @@ function isTooEarly(facts: PlanFacts, membership: Membership, resource: Resource
   const [self, lost] = [state.self.node, connectionTo(resource, node)]
   if (lost === undefined || nowMs - learnedAtMs >= MAX_GENERATION_WAIT_MS || !isStillCurrent(saved.verdict, membership, self)) return false
   const statedFreezeMode = statedPeers(saved, membership)
-  const unused: Resource = saved.isTaken && !facts.isInUse() ? { ...resource, role: 'Secondary' } : resource
-  return awaitsGeneration({ resource: unused, self, memory, fenced, statedFreezeMode, reportOf }, facts.isNewGenerationDue, lost)
+  return awaitsGeneration(
+    { resource: withoutOwnPromotion(facts, resource), self, memory, fenced, statedFreezeMode, reportOf },
+    facts.isNewGenerationDue,
+    lost,
+  )
 }
 
 /** @param rule of hold.ts */
@@ -380,8 +383,12 @@ export function verdictOf(facts: PlanFacts, membership: Membership, resource: Re
     !saved.suspicion &&
     connections.every(({ peer, connectionState }) => connectionState === 'Connected' && !state.epoch.fences.has(peer as NodeId))
   if (isUnchanged) return CURRENT
-  // A device that this agent only promoted has not been written, so its role says nothing about its data.
-  return judgeReplica(verdictView(facts, membership, saved.isTaken && !facts.isInUse() ? { ...resource, role: 'Secondary' } : resource))
+  return judgeReplica(verdictView(facts, membership, withoutOwnPromotion(facts, resource)))
+}
+
+/** A device that this agent only promoted has not been written, so its role says nothing about its data. */
+function withoutOwnPromotion(facts: PlanFacts, resource: Resource): Resource {
+  return facts.saved.isTaken && !facts.isInUse() ? { ...resource, role: 'Secondary' } : resource
 }
 
 export function survivorView(facts: PlanFacts, membership: Membership, resource: Resource, shown: ShownResource | undefined): SurvivorView {
