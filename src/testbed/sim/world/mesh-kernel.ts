@@ -185,8 +185,8 @@ function meet(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): void {
     }
     const isCompared = other.disk === 'Consistent' && side.part === 'replica' && !waitsForReplica(mesh, other)
     if (end.isSkipped || isCompared) other.disk = isCompared && hasNewerPeer(mesh, other) ? 'Outdated' : 'UpToDate'
-    // A diskless writer accepts only a replica of its own generation, which is therefore the newest.
-    if ((other.disk === 'Outdated' || other.disk === 'Consistent') && side.isPrimary) other.disk = 'UpToDate'
+    // A diskless writer accepts only a replica of its own generation, which is therefore the newest. A resync target accepts any.
+    if ((other.disk === 'Outdated' || other.disk === 'Consistent') && side.isPrimary && side.disk !== 'Inconsistent') other.disk = 'UpToDate'
     const isInTime = side.isPrimary && side.isFrozen && other.disk === 'UpToDate' && !end.isSkipped && !end.isPassedOver
     if (isInTime && other.missesNextWrite !== true) signalOn(mesh, side, end, 'returnedInTime')
   }
@@ -399,7 +399,7 @@ function changeDisk(mesh: Mesh, side: MeshSide, events: MeshEvents): void {
     // Its history now differs from that of its other peers, so they must reconnect.
     for (const peer of linkedPeers(mesh, side)) {
       const ends = [endTo(side, peer.node), endTo(peer, side.node)]
-      if (ends[1]) ends[1].peerResyncs += 1
+      if (ends[1]) Object.assign(ends[1], { peerResyncs: ends[1].peerResyncs + 1, isPeerIncomplete: false })
       for (const one of ends) if (one) one.marks = 0
       // Seen on DRBD 9.3.3: the target marks what it receives for a third replica, and some of those marks stay.
       if (ends[0] && mesh.hasReconnectRaces === true && peer !== source && peer.part === 'replica') ends[0].marks = 1
