@@ -12,7 +12,8 @@ const resource = { name: 'pvc-1', volumes: [], connections: [] } as unknown as R
 const known = { kind: 'known', resources: [resource], shown: [] } as unknown as KnownDrbd
 const LOCK_MESSAGE = 'open(/var/lock/drbd-147-1001): Read-only file system'
 
-function plansWith(answers: readonly number[], isDryRun = false) {
+function plansWith(answers: readonly number[], isDryRun = false, step = thaw) {
+  const clock = { atMs: 0 }
   const volumes = volumesOf()
   const errors: string[] = []
   const failed: string[] = []
@@ -28,15 +29,15 @@ function plansWith(answers: readonly number[], isDryRun = false) {
     rankOf: () => [0],
     drbd: { execute },
     known: () => known,
-    nextStep: () => (isThawed ? { kind: 'done', outcome: 'writing' } : thaw),
+    nextStep: () => (isThawed ? { kind: 'done', outcome: 'writing' } : step),
     volumes,
     onChange: () => undefined,
     onFailure: (command) => failed.push(command),
     isDryRun,
-    nowMs: () => 0,
+    nowMs: () => clock.atMs,
     log: { info: () => undefined, warn: () => undefined, error: (_: unknown, text: string) => errors.push(text) } as unknown as Log,
   })
-  return { plans, volume: volumes.named('pvc-1'), errors, failed, executed }
+  return { plans, volume: volumes.named('pvc-1'), errors, failed, executed, clock }
 }
 
 test('a failing command is logged as an error once, counted each time, and reported until it succeeds', async () => {
@@ -54,6 +55,18 @@ test('a failing command is logged as an error once, counted each time, and repor
   expect(executed).toHaveLength(3)
   expect(failed).toEqual(['resume-io', 'resume-io'])
   expect(noteOf(volume, false)).toBeUndefined()
+})
+
+test('a copy that DRBD has refused is tried again after three seconds', async () => {
+  const command = { kind: 'copy-all', resource: 'pvc-1', peer: 'b1', peerNodeId: 1, volumes: [0] } as const
+  const { plans, executed, clock } = plansWith([11], false, { kind: 'run', command, why: '' })
+  const attempts = []
+  for (clock.atMs of [0, 2_999, 3_000]) {
+    plans.run(['pvc-1'])
+    await new Promise(setImmediate)
+    attempts.push(executed.length)
+  }
+  expect(attempts).toEqual([1, 1, 2])
 })
 
 test('a dry run logs the due command without running it', async () => {
