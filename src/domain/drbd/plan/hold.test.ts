@@ -50,6 +50,19 @@ test('an incomplete replica keeps out a writer whose disk has failed', () => {
   expect([...heldPeers({ ...facts, resource: cutOff({ disk: 'Inconsistent' }, { a2: AWAY }), reportOf })]).toEqual(['a2'])
 })
 
+test.each<[string, Partial<StorageEntry>, readonly string[]]>([
+  ['UpToDate, and has lost the writer too', { isOwnUpToDate: true }, ['a2']],
+  ['Consistent', { repair: { isUnready: true } }, ['a2']],
+  ['UpToDate, and has the writer', { isOwnUpToDate: true, isConnected: true }, []],
+  ['Outdated', {}, []],
+  ['Inconsistent', { repair: { isUnready: true, isIncomplete: true } }, []],
+])('the peers that an Outdated replica keeps out if the other replica is %s', (_, change, held) => {
+  const verdict = { isCurrent: false, survivesLoss: false, isPeerClient: true }
+  const ends = [storageEntry('a2', { isOwnUpToDate: false, isConnected: false, verdict, ...change })]
+  const reportOf = (peer: string) => (peer === 'a1' ? { ends, receivedAtMs: 2_000 } : undefined)
+  expect([...heldPeers({ ...facts, resource: cutOff({ disk: 'Outdated' }), reportOf })]).toEqual(held)
+})
+
 test.each<[string, Partial<HoldFacts>]>([
   ['the writer is back', { resource: cutOff({}, { a2: WRITER }) }],
   ['the other replica is still connected', { resource: cutOff({}, { a1: {} }) }],

@@ -5,6 +5,7 @@
  *   a complete replica      the other replicas    DRBD outdates it, and raises it as the writer connects, whose first write can then miss it
  *   one beside another      a diskless writer     the same, for the one that the writer reaches second; they disconnect when it is back
  *   an incomplete replica   a diskless writer     the writer starts a data generation that no complete replica has, and refuses all of them
+ *   an Outdated replica     a diskless writer     the same, if another replica is complete
  *   a diskless writer       a rebooted replica    the same; that replica's agent may start after DRBD has connected
  */
 import type { StorageEntry } from '../../../consensus/wire/storage-report.ts'
@@ -39,7 +40,7 @@ const mayHold = ({ shown, isVoter }: HoldFacts, one: Connection): boolean => isV
 
 function lostWriters(facts: HoldFacts): readonly Connection[] {
   const { resource, memory, lastFence, nowMs } = facts
-  if (resource.role !== 'Secondary' || isDiskless(resource) || hasDisk(resource, 'Outdated')) return []
+  if (resource.role !== 'Secondary' || isDiskless(resource)) return []
   return resource.connections.filter((one) => {
     const { primaryInEpoch = -1, lostAtMs = -Infinity } = memory?.get(one.peer) ?? {}
     const isLost = primaryInEpoch >= lastFence && nowMs - lostAtMs < MAX_HOLD_MS && one.connectionState !== 'Connected'
@@ -92,6 +93,11 @@ export function heldPeers(facts: HoldFacts): ReadonlySet<string> {
   }
   const isServed = ({ peer: writer }: Connection): boolean => {
     const endsOf = (node: string): readonly StorageEntry[] => endsSince(facts, writer, node) ?? []
+    // DRBD may have outdated every replica, and only the writer's connection then ends that.
+    if (hasDisk(resource, 'Outdated')) {
+      const complete = connections.flatMap(({ peer }) => endsOf(peer).filter((end) => end.peer === writer && isOfCompleteDisk(end)))
+      return complete.length === 0 || complete.some(({ isConnected }) => isConnected)
+    }
     const servesIt = (one: Connection): boolean =>
       endsOf(one.peer).some((end) => end.peer === writer && end.isConnected && (end.isOwnUpToDate || hasDisk(one, 'UpToDate')))
     // Either agent may be down.
@@ -131,6 +137,10 @@ export function unreadyReplicas(
   }
   return namesOf(resource.connections.filter((one) => one.connectionState !== 'Connected' && !isDisklessPeer(one) && isUnready(one)))
 }
+
+/** UpToDate and not suspect, or Consistent. A volume that is not up yet has no verdict. */
+const isOfCompleteDisk = ({ isOwnUpToDate, isDetached, repair, verdict }: StorageEntry): boolean =>
+  isOwnUpToDate || (repair?.isUnready === true && repair.isIncomplete !== true && isDetached !== true && verdict !== undefined)
 
 const mayBeIncomplete = (end: StorageEntry | undefined): boolean => end === undefined || end.repair?.isIncomplete === true
 
