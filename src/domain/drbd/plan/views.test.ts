@@ -7,7 +7,7 @@ import type { Membership } from '../../../consensus/protocol/membership.ts'
 import { NO_REPORTS, type StorageEntry, withPage } from '../../../consensus/wire/storage-report.ts'
 import { NEW_VOLUME } from '../volume/saved-volume.ts'
 import { connectionView, type PlanFacts, verdictOf } from './views.ts'
-import { volumeWith } from '../../../../test/support/repair-readings.ts'
+import { AWAY, type End, volumeWith } from '../../../../test/support/repair-readings.ts'
 import { remembered } from '../../../../test/support/survivor-views.ts'
 
 test.each([
@@ -118,4 +118,17 @@ test('a saved verdict is kept without a new judgement only while the volume is h
   const kindOf = (own: Parameters<typeof volumeWith>[1]) => verdictOf(facts, first, volumeWith({ b1: {} }, own)).kind
   expect([kindOf({}), kindOf({ disk: 'Outdated' })]).toEqual(['current', 'behind'])
   expect(kindOf({ volumes: [] })).not.toBe('current')
+})
+
+test('a fenced replica stays out while it reaches a writer that has lost this replica as its last source', () => {
+  const membership = fencing(first, 'b1')
+  const made = agent('a1', { durable: { membership } })
+  made.hear('b1', heartbeat(membership, 1, { killedEpoch: membership.epoch }), 0)
+  const facts = { ...planFactsOf(membership, NEW_VOLUME), state: made.state, nowMs: 0 }
+  const isAdmitted = (toWriter: End, isPrimary: boolean): boolean => {
+    const a2 = [storageEntry('a1', { resource: 'pvc-1', isPrimary, isPeerUpToDate: false, repair: { isIncomplete: true } })]
+    const b1 = [storageEntry('a2', { resource: 'pvc-1', isPrimary: false, isConnected: true })]
+    return writerView(facts, membership, { a2, b1 }, { ...volumeWith({ a2: toWriter, b1: AWAY }), name: 'pvc-1' }).rejoining.has('b1')
+  }
+  expect([isAdmitted(AWAY, true), isAdmitted({}, true), isAdmitted(AWAY, false)]).toEqual([false, true, true])
 })

@@ -11,6 +11,7 @@ import { optionsOf } from '../volume/freeze-mode.ts'
 import {
   type Connection,
   connectionTo,
+  hasDisk,
   isAllConnected,
   isComplete,
   isResyncTarget,
@@ -136,8 +137,12 @@ function isTooEarly(facts: PlanFacts, membership: Membership, resource: Resource
   const reportOf = (peer: string) => reportOn(facts, membership, resource.name, peer)
   const mayBeFrozen = (peer: string): boolean =>
     fenced.has(peer) && !demoted.includes(peer) && memory.get(peer)?.primaryInEpoch !== undefined
+  const dependsOnThis = (peer: string): boolean =>
+    hasDisk(resource, 'UpToDate') &&
+    isAway(resource, peer) &&
+    reportOf(peer)?.every(({ isPrimary, isPeerUpToDate, repair }) => isPrimary && !isPeerUpToDate && repair?.isIncomplete) === true
   // DRBD outdates a replica that reaches a Primary only through another node.
-  if (reportOf(node)?.some(({ peer, isConnected }) => isConnected && mayBeFrozen(peer))) return true
+  if (reportOf(node)?.some(({ peer, isConnected }) => isConnected && (mayBeFrozen(peer) || dependsOnThis(peer)))) return true
   const [self, lost] = [state.self.node, connectionTo(resource, node)]
   if (lost === undefined || nowMs - learnedAtMs >= MAX_GENERATION_WAIT_MS || !isStillCurrent(saved.verdict, membership, self)) return false
   const statedFreezeMode = statedPeers(saved, membership)

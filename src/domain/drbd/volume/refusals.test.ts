@@ -31,6 +31,10 @@ test.each([
   expect(isRetried(refusals, 600_000, mayConnect)).toBe(false)
 })
 
+test('the connection to a resync target is tried again although it was closed while it was up', () => {
+  expect(isRetried(after([{ ...CLOSED, peerDiskState: 'Inconsistent', signals: { closedWhileUp: 1 } }]), 5_000)).toBe(true)
+})
+
 test('an alarm begins 30 s after the first refusal, and lasts until the connection is up', () => {
   const kinds = (nowMs: number, ...ends: readonly End[]) => {
     const facts = { living: new Set(['b1']), self: 'a1', mayRepair: true, nowMs }
