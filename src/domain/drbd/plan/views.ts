@@ -15,6 +15,7 @@ import {
   isAllConnected,
   isComplete,
   isResyncTarget,
+  isConnectedTo,
   isConnectedUpToDate,
   isDetached,
   isDiskless,
@@ -37,7 +38,7 @@ import type { PeerReport } from '../volume/suspicion.ts'
 import { CURRENT, judgeReplica, type Verdict, type VerdictView } from '../volume/verdict.ts'
 import { afterRecovery, statedPeers } from '../volume/freeze-statements.ts'
 import { leavingNodes, reportedBehindAtMs, reportedBy } from '../site/reports.ts'
-import { approvedBy, basesOf, currentSources, detachedPeers, isStillCurrent, lastAcks } from '../volume/saved-verdicts.ts'
+import { approvedBy, basesOf, currentSources, detachedPeers, isFencedAlike, isStillCurrent, lastAcks } from '../volume/saved-verdicts.ts'
 import type { SavedVolume } from '../volume/saved-volume.ts'
 import type { KeptReplicas } from '../volume/state-file.ts'
 import { DEFAULT_PING, MAX_GENERATION_WAIT_MS, NEW_EPOCH_GRACE_MS, STALE_READS_MARGIN_MS } from '../times.ts'
@@ -347,6 +348,8 @@ function verdictView(facts: PlanFacts, membership: Membership, resource: Resourc
   const { settled, covered, dependent } = basesOf(saved.verdict, membership, state.self.node)
   const isKnown = ({ peer }: StorageEntry): boolean =>
     peer === state.self.node || connectionTo(resource, peer) !== undefined || memory.has(peer)
+  const isAlike = (one: Connection): boolean =>
+    isComplete(one) && isConnectedTo(resource, one.peer) && isFencedAlike(saved.verdict, membership, state.self.node, one.peer)
   const targets = resource.connections.filter(isIncompletePeer).map(({ peer }) => peer)
   const isReporting = (target: string): boolean => reportOf(target)?.[0] !== undefined && reportOf(target)?.every(isKnown) === true
   return {
@@ -361,7 +364,7 @@ function verdictView(facts: PlanFacts, membership: Membership, resource: Resourc
     approvedBy: approvedBy(saved.approval, membership),
     settled,
     covered,
-    dependent,
+    dependent: detached.size > 0 ? new Set([...dependent, ...resource.connections.filter(isAlike).map(({ peer }) => peer)]) : dependent,
     statedFreezeMode: statedPeers(saved, membership),
     unlocked: saved.unlocked,
     lastAcks: lastAcks(facts.acked, state, membership),

@@ -71,6 +71,10 @@ export function basesOf(
   return bases
 }
 
+/** Whether that peer and this node were last fenced together, in the epoch after this replica was last current. */
+export const isFencedAlike = (saved: SavedVerdict | undefined, membership: Membership, self: NodeId, peer: string): boolean =>
+  saved?.kind === 'current' && [self, peer].every((node) => memberOf(membership, node as NodeId)?.lastFence === saved.epoch + 1)
+
 export interface VerdictEvent {
   readonly resource: Resource
   readonly memory: ReplicaMemory | undefined
@@ -119,8 +123,11 @@ const hasHeardPeers = ({ resource, membership, reportOf }: VerdictEvent): boolea
     (one) => !isConnectedUpToDate(one) || memberOf(membership, one.peer as NodeId) === undefined || reportOf(one.peer) !== undefined,
   )
 
+/** Only `isFencedAlike` needs the latest epoch, and only beside a failed disk. Elsewhere it would cost a save in each epoch. */
 const currentWith = (saved: SavedVerdict | undefined, bases: SavedVerdict['bases'], { membership, self }: VerdictEvent): SavedVerdict =>
-  saved && isStillCurrent(saved, membership, self) ? { ...saved, bases } : { kind: 'current', epoch: membership.epoch, bases }
+  saved && isStillCurrent(saved, membership, self) && ![...bases.values()].includes('detached')
+    ? { ...saved, bases }
+    : { kind: 'current', epoch: membership.epoch, bases }
 
 const doubtedWith = (saved: SavedVerdict | undefined, bases: SavedVerdict['bases'], verdict: Verdict, isKept: boolean): SavedVerdict =>
   saved && isKept ? { ...saved, bases } : { kind: verdict.kind === 'behind' ? 'behind' : 'unknown', bases }

@@ -58,7 +58,10 @@ export interface VerdictView {
   readonly settled: ReadonlySet<string>
   /** The peers that the saved verdict rests on. Empty unless it is `current`, and this node has not been fenced since. */
   readonly covered: ReadonlySet<string>
-  /** Peers that were fenced or had no working disk when this replica was last current. They cannot have written without it since. */
+  /**
+   * Peers that cannot have written without this replica since it was last current: they were fenced or had no working disk then, or they
+   * were fenced together with it and are connected now.
+   */
   readonly dependent: ReadonlySet<string>
   /** Unfenced peers whose disk has failed, as DRBD or their report shows. */
   readonly detached: ReadonlySet<string>
