@@ -249,6 +249,10 @@ export const isSkippedPeer = ({ connectionState, volumes }: Connection): boolean
   connectionState === 'Connected' &&
   volumes.some(({ peerDiskState, replicationState }) => peerDiskState === 'Outdated' && replicationState === 'Established')
 
+/** The peer is connected and has stayed Consistent, as after a boot while a third replica is away. A Primary with a disk sends it no writes. */
+export const isUndecidedPeer = ({ volumes }: Connection): boolean =>
+  volumes.some(({ peerDiskState, replicationState }) => peerDiskState === 'Consistent' && replicationState === 'Established')
+
 const indexes = new WeakMap<object, ReadonlyMap<string, unknown>>()
 
 /** Finds a resource, or its options. Each list is indexed once, because it may have thousands. */

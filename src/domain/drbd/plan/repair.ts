@@ -12,6 +12,7 @@ import {
   isIncompletePeer,
   isPausedHere,
   isSkippedPeer,
+  isUndecidedPeer,
   markedKib,
   type Resource,
 } from '../model.ts'
@@ -71,7 +72,8 @@ export function planCopy(view: RepairView): Run | undefined {
       suspicion === 'full' &&
       incomplete.includes(connection) &&
       connection.volumes.every(({ replicationState }) => replicationState === 'Established')
-    const isAtRest = (isConnectedUpToDate(connection) || isSkippedPeer(connection)) && ends[0]?.repair?.isIncomplete !== true
+    const isAtRest =
+      [isConnectedUpToDate, isSkippedPeer, isUndecidedPeer].some((is) => is(connection)) && ends[0]?.repair?.isIncomplete !== true
     // DRBD does not keep a Primary frozen while it is a resync target. Two targets at once would pause each other.
     const isReady = peerRole === 'Secondary' && (isAtRest || isIdleTarget) && incomplete.every((one) => one === connection)
     if (!isReady || isOrdered || !view.currentReplicas().has(self)) continue

@@ -9,9 +9,9 @@ import type { Connection, PeerVolume, Resource, Volume } from '../model.ts'
 import { parseShow, type ShownConnection, type ShownResource } from '../adapter/show.ts'
 import { parseStatus } from '../adapter/status.ts'
 import type { SurvivorView } from './survivor-view.ts'
-import { planPromotion, planSurvivor } from './survivor.ts'
+import { doubtAboutData, planPromotion, planSurvivor } from './survivor.ts'
 import { planThawWithoutTieBreaker } from './diskless-peers.ts'
-import { AWAY, volumeWith } from '../../../../test/support/repair-readings.ts'
+import { AWAY, type End, volumeWith } from '../../../../test/support/repair-readings.ts'
 
 const recorded = (name: string): Resource => {
   const [resource] = parseStatus(readFileSync(join(import.meta.dirname, '../fixtures', name), 'utf8'))
@@ -323,4 +323,19 @@ test('an absent, unfenced replica blocks a takeover only in freeze mode', () => 
     return planSurvivor({ ...view, fenced: lost, statedFreezeMode: lost, touched: lost, nowMs: 600_000 }).kind
   }
   expect([stepWith('resource-and-stonith'), stepWith('dont-care')]).toEqual(['blocked', 'run'])
+})
+
+test('a Consistent replica reconnects to an UpToDate one, because a promotion would leave it Consistent', () => {
+  const view = quietView(volumeWith({ a2: {}, b1: AWAY }, { disk: 'Consistent' }), undefined)
+  const step = planPromotion({ ...view, fenced: new Set(['b1']), memory: remembered(['b1'], { lostAtMs: -Infinity }) })
+  expect(step).toMatchObject({ command: { kind: 'disconnect-force', peer: 'a2' } })
+})
+
+test('a disk that LINSTOR is about to attach does not count as failed', () => {
+  const doubtWith = (b1: End) => {
+    const resource = volumeWith({ b1 })
+    const volumes = resource.volumes.map((one) => ({ ...one, diskState: 'Diskless' as const }))
+    return doubtAboutData(quietView({ ...resource, volumes }, undefined))?.kind
+  }
+  expect([doubtWith({ ...AWAY, connectionState: 'StandAlone', isBeingSetUp: true }), doubtWith(AWAY)]).toEqual(['wait', 'blocked'])
 })

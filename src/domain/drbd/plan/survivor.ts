@@ -138,7 +138,10 @@ function doubtWithoutDisk({ resource, goodReplicas, fenced }: SurvivorView): Dou
   const read = resource.connections.filter((connection) => !fenced.has(connection.peer) && isReadFrom(connection))
   const doubtful = read.find(({ peer }) => !goodReplicas.has(peer))
   if (read.length > 0 && doubtful === undefined) return undefined
-  if (read.length === 0 && isDetached(resource)) return lacksData('the disk has failed here, and no other replica is connected')
+  if (read.length === 0 && isDetached(resource))
+    return resource.connections.some(({ isBeingSetUp }) => isBeingSetUp)
+      ? { kind: 'wait', reason: 'LINSTOR is bringing the volume up, and has not attached its disk yet' }
+      : lacksData('the disk has failed here, and no other replica is connected')
   const agent = doubtful === undefined ? 'the agent of a connected survivor' : `the agent of ${doubtful.peer}`
   return {
     kind: 'wait',
@@ -157,8 +160,8 @@ export function planPromotion(view: SurvivorView): NextStep | undefined {
     one.connectionState === 'Connected' ? one.peerRole === 'Secondary' : fenced.has(one.peer),
   )
   if (!isIdle || resource.role !== 'Secondary' || hasJustLostPeer(memory)) return undefined
-  const detached = resource.connections.find(isDetachedPeer)
-  if (detached !== undefined) return planReconnect(view, detached)
+  const obstacle = resource.connections.find(isDetachedPeer) ?? resource.connections.find(isConnectedUpToDate)
+  if (obstacle !== undefined) return planReconnect(view, obstacle)
   return {
     kind: 'run',
     command: { kind: 'take', resource: resource.name },
@@ -166,12 +169,16 @@ export function planPromotion(view: SurvivorView): NextStep | undefined {
   }
 }
 
-/** DRBD refuses that promotion beside a peer whose disk has failed. It upgrades the disk when that peer connects without freeze mode. */
+/**
+ * DRBD refuses that promotion beside a peer whose disk has failed, and leaves the disk Consistent beside an UpToDate one. It upgrades the
+ * disk when that peer connects again, but for a failed disk only without freeze mode.
+ */
 function planReconnect(view: SurvivorView, connection: Connection): NextStep | undefined {
   const { name } = view.resource
   const { peer, peerNodeId } = connection
-  const why = `the disk on ${peer} has failed, and DRBD calls this replica Consistent although it is the newest`
-  if (fencingOf(view, connection) !== 'dont-care') return setFencing('unlock', name, connection, why)
+  const hasFailed = isDetachedPeer(connection)
+  const why = `the disk on ${peer} ${hasFailed ? 'has failed' : 'is UpToDate'}, and DRBD calls this replica Consistent although it is the newest`
+  if (hasFailed && fencingOf(view, connection) !== 'dont-care') return setFencing('unlock', name, connection, why)
   return view.tried.has(peer) ? undefined : { kind: 'run', command: { kind: 'disconnect-force', resource: name, peer, peerNodeId }, why }
 }
 

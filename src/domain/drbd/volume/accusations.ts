@@ -4,8 +4,9 @@
  *   this node   saw                                                                                  the peer needs
  *   a replica   the peer's disk rose to UpToDate without a resync, beside a diskless Primary         marks
  *   a replica   DRBD marked a write for the peer, although both were connected and UpToDate          marks
- *   a replica   DRBD sends no writes to the peer, which is connected and Outdated                    marks
+ *   a replica   DRBD sends no writes to the peer, which is connected and Outdated or Consistent      marks
  *   a replica   the peer missed writes while away or Outdated, and is UpToDate without a resync      a full copy
+ *   a replica   its node rebooted before DRBD had saved the marks of a lost writer's last writes     a full copy
  *   a replica   a diskless node accuses the peer; that node may give up the volume at any time       a full copy
  *   a replica   DRBD resynced the peer from this replica, which is suspect                           a full copy
  *   a replica   an operator chose this replica although it was suspect, or differed                  a full copy
@@ -22,7 +23,9 @@ import {
   isDiskless,
   isDisklessPeer,
   isIncompletePeer,
+  isKnownBehind,
   isSkippedPeer,
+  isUndecidedPeer,
   isWriterWithoutDisk,
   markedKib,
   type Resource,
@@ -112,7 +115,8 @@ function sighting(connection: Connection, wasAwaited: boolean, reading: Accusati
   const isCopiedTo = isResynced(connection, reading) && isSyncedFromHere(connection) && markedKib(connection) > 0
   if (reading.isSuspect && isCopiedTo && adopted !== 'full') return { need: 'full', signal }
   if (rise !== undefined) return { need: 'marks', signal: rise }
-  const isMissed = !isAdopted && (hasGainedMarks(connection, reading) || isSkipped(resource, connection))
+  const isMissed =
+    !isAdopted && (hasGainedMarks(connection, reading) || isSkipped(resource, connection) || isPassedOver(connection, reading))
   return isMissed ? { need: wasAwaited ? 'full' : 'marks', signal } : undefined
 }
 
@@ -178,6 +182,15 @@ const isSkipped = (resource: Resource, connection: Connection): boolean =>
   markedKib(connection) > 0 &&
   hasDisk(resource, 'UpToDate') &&
   (resource.role === 'Primary' || resource.connections.every(({ peerRole }) => peerRole === 'Secondary'))
+
+/** The peer stays in this writer's generation, so a reconnect erases the marks. They can show after the volume is closed, or the peer is lost. */
+function isPassedOver(connection: Connection, { resource, previous }: RepairReading): boolean {
+  const skips = (one: Resource | undefined): boolean =>
+    one?.role === 'Primary' &&
+    hasDisk(one, 'UpToDate') &&
+    one.connections.some((end) => end.peer === connection.peer && isUndecidedPeer(end))
+  return markedKib(connection) > 0 && !isIncompletePeer(connection) && (skips(resource) || skips(previous))
+}
 
 function isHandedOver({ need, atMs, isChosen }: Accusation, connection: Connection, reading: RepairReading): boolean {
   const report = reading.reportOf(connection.peer)
