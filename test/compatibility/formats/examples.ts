@@ -235,6 +235,7 @@ const volume: Full<SavedVolume> = {
   accused: new Map([['b1', { need: 'full', atMs: 5, signal: 0, isChosen: true }]]),
   awaitingResync: peers,
   staleMarks: new Map([...peers].map((peer) => [peer, 80])),
+  unsavedMarks: peers,
   differing: peers,
   mirrors: { peers: ['b1'], hasLostAll: true },
   unread: peers,

@@ -1,7 +1,7 @@
 /** Applies the rules for suspect replicas to one reading of a volume. Adapter shell. */
 import { type Connection, isSameData, isDisklessPeer } from '../model.ts'
 import { isCurrentReplica } from '../../../consensus/wire/storage-report.ts'
-import { type AccusationReading, accusedInFull, nextAccusations, suspectPeers } from '../volume/accusations.ts'
+import { type AccusationReading, accusedInFull, nextAccusations, nextUnsavedMarks, suspectPeers } from '../volume/accusations.ts'
 import { nextBitmapUuids } from '../volume/bitmap-uuids.ts'
 import { isWriting, nextMirrors } from '../volume/old-generation.ts'
 import { nextProgress } from '../volume/resync-progress.ts'
@@ -60,6 +60,7 @@ export function reviewRepair(volume: UpVolume, volumes: Volumes, facts: RepairFa
   const source = resource.connections.find(({ peer }) => !suspects.has(peer) && reportOf(peer)?.ends.some(isCurrentReplica))
   const change = {
     ...accusations,
+    unsavedMarks: nextUnsavedMarks(saved.unsavedMarks, reading),
     mirrors,
     suspicion,
     rollbackSource: suspicion && (source?.peer ?? self),

@@ -19,6 +19,7 @@ import {
   type Connection,
   connectionTo,
   hasDisk,
+  isConnectedTo,
   isConnectedUpToDate,
   isDiskless,
   isDisklessPeer,
@@ -92,6 +93,31 @@ export function nextAccusations(before: Accusations, reading: AccusationReading)
     if (!isHandedOver(accusation, connection, reading)) accused.set(peer, accusation)
   }
   return { accused: accused.size > 0 ? accused : undefined, awaitingResync: awaitingResync.size > 0 ? awaitingResync : undefined }
+}
+
+/**
+ * The absent replicas for which DRBD 9.3.3 has marks only in memory. When it loses a writer, it saves the bitmap first, and marks the last
+ * writes afterwards. The next disconnect saves those, and the activity log covers them once a writer is back. After a power loss before
+ * that, the resync leaves those writes out, so the state file opens with these peers accused.
+ */
+export function nextUnsavedMarks(before: ReadonlySet<string> | undefined, reading: RepairReading): ReadonlySet<string> | undefined {
+  const { resource, previous, isTakenOver } = reading
+  const hasLostWriter = resource.connections.some(
+    (one) =>
+      isDisklessPeer(one) &&
+      one.connectionState !== 'Connected' &&
+      one.connectionState !== 'StandAlone' &&
+      (before !== undefined || (previous && connectionTo(previous, one.peer))?.peerRole === 'Primary'),
+  )
+  if (!hasLostWriter || resource.connections.some(({ peerRole }) => peerRole === 'Primary')) return undefined
+  const replicas = resource.connections.filter((one) => !isDisklessPeer(one))
+  const away = replicas.filter(({ connectionState }) => connectionState !== 'Connected')
+  const wasLeftBehind = (one: Connection): boolean =>
+    previous !== undefined && !isConnectedTo(previous, one.peer) && (isTakenOver(one.peer) || isKnownBehind(one))
+  // Another complete replica could resync them, and the accusation would then meet the newest data.
+  const isOnlySource = replicas.every((one) => isIncompletePeer(one) || wasLeftBehind(one))
+  const peers = away.map(({ peer }) => peer).filter((peer) => before?.has(peer) ?? isOnlySource)
+  return peers.length > 0 ? new Set(peers) : undefined
 }
 
 function sighting(connection: Connection, wasAwaited: boolean, reading: AccusationReading): Omit<Accusation, 'atMs'> | undefined {

@@ -52,6 +52,8 @@ export interface SavedVolume extends Accusations {
   /** See `nextDiffering`. */
   readonly differing?: ReadonlySet<string> | undefined
   readonly staleMarks?: StaleMarks | undefined
+  /** See `nextUnsavedMarks`. */
+  readonly unsavedMarks?: ReadonlySet<string> | undefined
   /** Set while it is a diskless Primary. */
   readonly mirrors?: Mirrors | undefined
   /** Peers from which this agent has turned reads off. */

@@ -24,11 +24,13 @@ export function repairAsJson({
   awaitingResync,
   differing,
   staleMarks,
+  unsavedMarks,
   mirrors,
   unread,
   paused,
 }: SavedVolume): object | undefined {
-  if (!suspicion && !accused && !awaitingResync && !differing && !staleMarks && !mirrors && !unread?.size && !paused?.size) return undefined
+  if (!suspicion && !accused && !awaitingResync && !differing && !staleMarks && !unsavedMarks && !mirrors && !unread?.size && !paused?.size)
+    return undefined
   return {
     ...(suspicion && { suspicion: suspicion.kind, rollbackSource }),
     accused: listOf(accused?.keys()),
@@ -36,6 +38,7 @@ export function repairAsJson({
     awaitingResync: listOf(awaitingResync),
     differing: listOf(differing),
     staleMarks: staleMarks && Object.fromEntries(staleMarks),
+    unsavedMarks: listOf(unsavedMarks),
     mirrors: listOf(mirrors?.peers),
     ...(mirrors?.hasLostAll === true && { hasLostAll: true }),
     unread: listOf(unread),
@@ -86,6 +89,8 @@ export function repairOf(saved: SavedVolume, file: Fields, name: string, isSameB
   const { suspicion, rollbackSource, hasLostAll } = stored
   const chosenOver = accusedInFull(undefined, setOf(stored['chosenOver']) ?? [], -Infinity, true)
   const mirrors = isSameBoot ? setOf(stored['mirrors']) : undefined
+  const unsavedMarks = setOf(stored['unsavedMarks'])
+  const lostMarks = isSameBoot ? undefined : unsavedMarks
   const stale = Object.entries(fieldsOf((isSameBoot ? stored['staleMarks'] : undefined) ?? {}, `repair.${name}.staleMarks`))
   const fields: Partial<SavedVolume> = {
     memory,
@@ -98,12 +103,13 @@ export function repairOf(saved: SavedVolume, file: Fields, name: string, isSameB
     rollbackSource: typeof rollbackSource === 'string' ? rollbackSource : undefined,
     accused: accusedInFull(
       chosenOver,
-      [...(setOf(stored['accused']) ?? [])].filter((peer) => !chosenOver?.has(peer)),
+      [...(setOf(stored['accused']) ?? []), ...(lostMarks ?? [])].filter((peer) => !chosenOver?.has(peer)),
       -Infinity,
     ),
     awaitingResync: setOf(stored['awaitingResync']),
     differing: setOf(stored['differing']),
     staleMarks: stale.length > 0 ? new Map(stale.map(([peer, kib]) => [peer, Number(kib) || 0])) : undefined,
+    unsavedMarks: isSameBoot ? unsavedMarks : undefined,
     mirrors: mirrors && { peers: [...mirrors], hasLostAll: hasLostAll === true },
     // A reboot restores every option.
     unread: isSameBoot ? setOf(stored['unread']) : undefined,
