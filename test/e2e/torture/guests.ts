@@ -57,7 +57,7 @@ export interface GuestImage {
   readonly initrd: string
   /** guest/remote.c */
   readonly remote: string
-  /** guest/xstate.c */
+  /** guest/preload.c */
   readonly preload: string
   /** A backing disk that replaces a failed one. */
   readonly blankDisk: Buffer
@@ -72,8 +72,8 @@ export async function buildGuestImage(drbd: string, directory: string): Promise<
     mkdirSync(join(root, folder), { recursive: true })
   const remote = join(root, 'bin/remote')
   await run('gcc', ['-O1', '-static', '-pthread', '-o', remote, join(import.meta.dirname, 'guest/remote.c')])
-  const preload = join(directory, 'xstate.so')
-  await run('gcc', ['-O1', '-shared', '-fPIC', '-Wl,-z,now', '-o', preload, join(import.meta.dirname, 'guest/xstate.c')])
+  const preload = join(directory, 'preload.so')
+  await run('gcc', ['-O1', '-shared', '-fPIC', '-Wl,-z,now', '-o', preload, join(import.meta.dirname, 'guest/preload.c')])
   copyFileSync(join(import.meta.dirname, 'guest/init'), join(root, 'init'))
   for (const program of [pathOf('busybox'), ...DRBD_PROGRAMS.map((name) => join(drbd, name))]) install(root, program)
   install(root, join(drbd, existsSync(join(drbd, 'agent-drbdsetup')) ? 'agent-drbdsetup' : 'drbdsetup'), 'agent-drbdsetup')
