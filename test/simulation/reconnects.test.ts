@@ -39,6 +39,23 @@ test('a writer resumes although one replica got a new disk while it was cut off'
   expect(site.harm([])).toMatchObject({ violations: [], down: 0, killed: 0 })
 })
 
+test('a writer resumes although it could first reach a replica that waits for a resync as Outdated', async () => {
+  const site = await siteOf()
+  cutStorage(site, 'b2', ['a1', 'b1'])
+  await site.wait(2_500)
+  for (const volume of site.world.volumes) {
+    Object.assign(meshSideOn(volume, indexOf(site, 'b1')) ?? {}, { disk: 'Outdated', isLeftOutdated: true })
+    volume.changes += 1
+  }
+  await site.wait(3_000)
+  site.apply({ kind: 'heal' })
+  cutStorage(site, 'b2', ['a1'])
+  await site.wait(1_500)
+  site.apply({ kind: 'heal' })
+  await site.wait(15_000)
+  expect(site.harm([])).toMatchObject({ violations: [], down: 0, killed: 0 })
+})
+
 test.each([
   ['together', 0],
   ['one after the other', 40_000],

@@ -139,7 +139,7 @@ function connectionOf(world: World, mesh: Mesh, side: MeshSide, end: MeshEnd, ea
     lossesAtConnect: lossesAtConnect === earlier ? 0 : lossesAtConnect,
     ...(lossesAtConnect - 1 > Math.max(earlier ?? 0, 0) && { lossesAtFormerConnect: lossesAtConnect - 1 }),
     resyncs: end.peerResyncs,
-    peerRole: seen ? (linkedPeer(mesh, side, end)?.isPrimary ? 'Primary' : 'Secondary') : 'Unknown',
+    peerRole: seen ? ((linkedPeer(mesh, side, end)?.isPrimary ?? end.isPeerPrimary) ? 'Primary' : 'Secondary') : 'Unknown',
     volumes: [
       {
         volume: 0,

@@ -1,6 +1,6 @@
 /** External changes to a DRBD volume: commands, reboots, disk failures and LINSTOR. */
 import type { DrbdCommand } from '../../../domain/drbd/commands.ts'
-import { beginGeneration, loseEnd, resyncSources } from './mesh-kernel.ts'
+import { beginGeneration, loseEnd, resyncSources, saveMarks } from './mesh-kernel.ts'
 import {
   arePeers,
   closeMesh,
@@ -31,6 +31,7 @@ export function runMeshCommand(mesh: Mesh, side: MeshSide, command: DrbdCommand,
   switch (command.kind) {
     case 'disconnect-force':
       if (end?.connection === 'Connected') loseEnd(mesh, side, end, nobody)
+      saveMarks(side)
       if (end) Object.assign(end, { connection: 'StandAlone', isHalfOpen: false })
       return end !== undefined
     case 'disconnect':
@@ -43,6 +44,7 @@ export function runMeshCommand(mesh: Mesh, side: MeshSide, command: DrbdCommand,
       if (side.withoutNetworkUntilMs !== undefined) return false
       if (end?.connection === 'StandAlone') {
         end.connection = 'Connecting'
+        end.signals = { ...end.signals, closedWhileUp: undefined }
         // Discarding stays in effect until the next connection, even across a disconnect.
         if (command.isGivingUp === true) end.isGivenUpBy = 'its agent'
       }
@@ -143,6 +145,10 @@ export function rebootMesh(mesh: Mesh, node: number): boolean {
     const peer = meshSideOn(mesh, end.peer)
     // A crashed writer resyncs its activity log at the next connection.
     if (end.isSkipped && peer) peer.claim = generationAt(peer.claim, peer.head?.depth ?? 0)
+    // The model has one gap for each replica, so it loses marks only where no other replica has them.
+    const isLastMark = mesh.sides.every((one) => one === side || (endTo(one, end.peer)?.marks ?? 0) === 0)
+    if (end.hasUnsavedMarks === true && isLastMark && peer) peer.isGapUnmarked = true
+    end.hasUnsavedMarks = false
     end.isSkipped = false
     end.isBlocked = false
     end.isPaused = false

@@ -75,7 +75,11 @@ function watch(mesh: Mesh, side: MeshSide, end: MeshEnd, events: MeshEvents): vo
     const peer = meshSideOn(mesh, end.peer)
     end.isPeerPrimary = peer?.isPrimary === true
     end.isPeerIncomplete = peer?.disk === 'Inconsistent'
-    return
+    end.isFragile &&= end.isPeerIncomplete
+    if (end.isFragile !== true || !end.isPeerPrimary) return
+    loseEnd(mesh, side, end, events)
+    end.connection = 'StandAlone'
+    return signalOn(mesh, side, end, 'closedWhileUp')
   }
   if (isPassing && meshSideOn(mesh, end.peer)?.ends.some(({ peer, isHalfOpen }) => peer === side.node && isHalfOpen === true)) return
   if (end.silentSinceMs === Infinity) end.silentSinceMs = events.nowMs
@@ -102,6 +106,8 @@ export function loseEnd(mesh: Mesh, side: MeshSide, end: MeshEnd, events: Pick<M
   end.signals = { ...end.signals, returnedInTime: undefined }
   signal(mesh, side, end.isPeerPrimary || meshSideOn(mesh, end.peer)?.part === 'replica' ? 'disturbed' : 'last')
   if (end.isPeerPrimary) loseWriter(mesh, side)
+  const marksLate = mesh.hasReconnectRaces === true && end.isPeerPrimary && meshSideOn(mesh, end.peer)?.part !== 'replica'
+  for (const one of side.ends) one.hasUnsavedMarks = marksLate && one.connection !== 'Connected' && one.marks > 0
   if (side.resyncsFrom === end.peer) side.resyncsFrom = undefined
   // Only a writer that still has data starts a new generation.
   if (side.leftOut !== undefined && feedOf(mesh, side) !== undefined) side.leftOut = undefined
@@ -127,6 +133,10 @@ function loseWriter(mesh: Mesh, side: MeshSide): void {
     signal(mesh, peer, 'disturbed')
     if (peer.claim === side.claim && !peer.isPrimary && ![side.disk, peer.disk].includes('Inconsistent')) clearMarks(side, peer)
   }
+}
+
+export function saveMarks({ ends }: MeshSide): void {
+  for (const end of ends) end.hasUnsavedMarks = false
 }
 
 function clearMarks(a: MeshSide, b: MeshSide): void {
@@ -155,11 +165,12 @@ function meet(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): void {
   const isOfDisks = a.disk !== 'Diskless' && b.disk !== 'Diskless'
   if (isOfDisks ? !joinDisks(mesh, a, b, events) : !fits(mesh, a, b) || !fits(mesh, b, a)) return
   mesh.changes += 1
-  for (const side of [a, b]) side.isLeftOutdated &&= false
-  if (isOfDisks) for (const side of [a, b]) reconcile(mesh, side, side === a ? b : a, events)
-  for (const side of [a, b]) keepGeneration(mesh, side)
   if (!atA.isPeerOutdated) meetAsWriter(mesh, a, b)
   if (!atB.isPeerOutdated) meetAsWriter(mesh, b, a)
+  for (const side of [a, b]) side.isLeftOutdated &&= false
+  for (const side of [a, b]) saveMarks(side)
+  if (isOfDisks) for (const side of [a, b]) reconcile(mesh, side, side === a ? b : a, events)
+  for (const side of [a, b]) keepGeneration(mesh, side)
   for (const end of [atA, atB]) {
     end.connection = 'Connected'
     end.silentSinceMs = Infinity
@@ -167,6 +178,7 @@ function meet(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): void {
     end.isPeerIncomplete = meshSideOn(mesh, end.peer)?.disk === 'Inconsistent'
     end.isSkipped = false
     end.isStranded = false
+    end.isFragile = false
     end.splitAtMs = Infinity
     end.isGivenUpBy = undefined
   }
@@ -186,7 +198,8 @@ function meet(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): void {
     const isCompared = other.disk === 'Consistent' && side.part === 'replica' && !waitsForReplica(mesh, other)
     if (end.isSkipped || isCompared) other.disk = isCompared && hasNewerPeer(mesh, other) ? 'Outdated' : 'UpToDate'
     // A diskless writer accepts only a replica of its own generation, which is therefore the newest. A resync target accepts any.
-    if ((other.disk === 'Outdated' || other.disk === 'Consistent') && side.isPrimary && side.disk !== 'Inconsistent') other.disk = 'UpToDate'
+    if ((other.disk === 'Outdated' || other.disk === 'Consistent') && side.isPrimary && side.disk !== 'Inconsistent')
+      other.disk = 'UpToDate'
     const isInTime = side.isPrimary && side.isFrozen && other.disk === 'UpToDate' && !end.isSkipped && !end.isPassedOver
     if (isInTime && other.missesNextWrite !== true) signalOn(mesh, side, end, 'returnedInTime')
   }
@@ -219,10 +232,10 @@ const isIncomplete = ({ disk }: MeshSide): boolean => disk === 'Inconsistent' ||
 
 const refuses = (writer: MeshSide, replica: MeshSide): boolean => writer.newGeneration === 'lost' && !isIncomplete(replica)
 
-/** The return of a complete replica cancels the new generation. That of an incomplete or a rebooted one begins it. */
+/** The return of a complete replica cancels the new generation. That of one which the writer cannot make UpToDate begins it. */
 function meetAsWriter(mesh: Mesh, writer: MeshSide, peer: MeshSide): void {
   if (writer.newGeneration !== 'due' || peer.part !== 'replica') return
-  if (isIncomplete(peer) || peer.disk === 'Consistent') beginGeneration(mesh, writer)
+  if (isIncomplete(peer) || peer.disk === 'Consistent' || peer.isLeftOutdated === true) beginGeneration(mesh, writer)
   else writer.newGeneration = 'cancelled'
 }
 
@@ -249,7 +262,7 @@ function keepGeneration(mesh: Mesh, side: MeshSide): void {
   side.leftOut = mesh.sides.filter(({ part, claim }) => part === 'replica' && claim === side.claim).map(({ node }) => node)
 }
 
-/** A Consistent disk gets no writes, and does not adopt the writer's new generation. */
+/** A Consistent disk does not adopt the new generation of a diskless writer. */
 const hasNewerPeer = (mesh: Mesh, side: MeshSide): boolean =>
   linkedPeers(mesh, side).some(({ disk, claim }) => disk === 'UpToDate' && claim !== side.claim && contains(claim, side.claim))
 

@@ -29,6 +29,10 @@ export interface MeshEnd {
   isPaused?: boolean
   /** The writes that this replica has marked for the peer. */
   marks: number
+  /** Some of them were set at the loss of the writer, and are only in memory until a connection closes or opens. */
+  hasUnsavedMarks?: boolean
+  /** A Consistent source was promoted during its resync to the peer. DRBD closes the connection when the peer's role changes. */
+  isFragile?: boolean
   /** A write was acknowledged here since the peer was last connected and UpToDate. */
   isPassedOver: boolean
   signals: PeerSignals
@@ -359,6 +363,7 @@ export function openMesh(mesh: Mesh, node: number): void {
   side.mirrors = undefined
   // Seen on DRBD 9.3.3: the connected replicas of that generation rise with it.
   const raised = side.disk === 'Consistent' ? [side, ...linkedPeers(mesh, side)] : []
+  if (side.disk === 'Consistent' && mesh.hasReconnectRaces === true) for (const end of side.ends) end.isFragile = end.isPeerIncomplete
   for (const one of raised) if (one.disk === 'Consistent' && one.claim === side.claim) one.disk = 'UpToDate'
   if (side.disk === 'Diskless') side.claim = feedOf(mesh, side)?.claim
 }
@@ -400,7 +405,10 @@ export function writeToMesh(mesh: Mesh, node: number, { passes, isLostFor, nowMs
       side.isHangingOnTarget = side.disk === 'Inconsistent'
       return false
     }
-    if (peer.isLeftOutdated === true) skipped.push(peer)
+    // Seen on DRBD 9.3.3: a writer with a disk sends nothing to a Consistent replica, and keeps it in its generation.
+    const isUndecided =
+      mesh.hasReconnectRaces === true && peer.disk === 'Consistent' && side.disk === 'UpToDate' && peer.claim === side.claim
+    if (peer.isLeftOutdated === true || isUndecided) skipped.push(peer)
     else if (peer.disk === 'UpToDate') (end.isSkipped || peer.missesNextWrite === true ? skipped : mirrors).push(peer)
   }
   // It is sent to some replica.
@@ -453,7 +461,7 @@ export function writeToMesh(mesh: Mesh, node: number, { passes, isLostFor, nowMs
 /** A connected resync target gets the write, although the model gives it its content only at the end. */
 function marksFor(mesh: Mesh, { peer, connection }: MeshEnd): boolean {
   const other = meshSideOn(mesh, peer)
-  return other?.part === 'replica' && (connection !== 'Connected' || other.disk === 'UpToDate' || other.disk === 'Outdated')
+  return other?.part === 'replica' && (connection !== 'Connected' || (other.disk !== 'Inconsistent' && other.disk !== 'Diskless'))
 }
 
 function passOver(mesh: Mesh, writer: MeshSide, end: MeshEnd): void {

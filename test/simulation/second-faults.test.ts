@@ -1,0 +1,78 @@
+/** A second fault strikes while a volume has only one complete replica, or one complete room. */
+import { expect, test } from 'vitest'
+import { copyAnew } from '../../src/testbed/sim/world/mesh-changes.ts'
+import { hasGap, type Mesh, type MeshSide, meshSideOn } from '../../src/testbed/sim/world/mesh.ts'
+import { Site, type SitePlan } from '../bench/site-life/site.ts'
+
+const HOUR_MS = 3_600_000
+
+async function siteWith(volumes: SitePlan['volumes']): Promise<Site> {
+  const site = new Site({ nodesOfRooms: [2, 2], hasReconnectRaces: true, rebootMs: [5_000, 5_000], watchdogMs: 5_000, volumes })
+  await site.wait(10_000)
+  site.beginEvent()
+  return site
+}
+
+async function power(site: Site, kind: 'power-on' | 'power-off', target: string, thenMs: number): Promise<void> {
+  site.apply({ kind, target })
+  await site.wait(thenMs)
+}
+
+test.each([
+  ['before DRBD has saved its marks', 4_000, 1],
+  ['at the same time', 0, 0],
+  ["after the writer's fence", 40_000, 0],
+])('no write stays off the absent replica if the last one loses its writer, and loses power %s', async (_, laterMs, fullCopies) => {
+  const site = await siteWith([{ home: 'a2', replicas: ['a1', 'b1'] }])
+  await power(site, 'power-off', 'b1', 30_000)
+  await power(site, 'power-off', 'a2', laterMs)
+  await power(site, 'power-off', 'a1', 1_000)
+  await power(site, 'power-on', 'a', 30_000)
+  await power(site, 'power-on', 'b1', 10_000)
+  site.apply({ kind: 'unfence', target: 'a', isChecked: true })
+  await site.wait(120_000)
+  const { volumes, counts } = site.world
+  const gaps = volumes.flatMap(({ sides }) => sides.filter((side) => side.part === 'replica' && hasGap(side)).map(({ node }) => node))
+  expect([gaps, site.suspects, counts.get('drbd copy-all') ?? 0]).toEqual([[], [], fullCopies])
+  expect(site.harm([])).toMatchObject({ violations: [], down: 0 })
+})
+
+test('a replica that stays Consistent beside a writer gets the marked blocks, while the third one is still away', async () => {
+  const site = await siteWith([{ home: 'a1', replicas: ['a1', 'a2', 'b1'] }])
+  await power(site, 'power-off', 'b', 20_000)
+  const volume = site.world.volumes[0] as Mesh
+  const replica = Object.assign(meshSideOn(volume, 1) ?? {}, { disk: 'Consistent' })
+  volume.changes += 1
+  await site.wait(15_000)
+  expect([replica.disk, hasGap(replica as MeshSide), site.suspects, site.world.counts.get('drbd copy-all')]).toEqual([
+    'UpToDate',
+    false,
+    [],
+    undefined,
+  ])
+})
+
+test('a VM starts on a resync target whose source was promoted after a reboot', async () => {
+  const site = await siteWith([{ home: 'a2', replicas: ['a1', 'a2', 'b1'] }])
+  await power(site, 'power-off', 'b', 20_000)
+  copyAnew(site.world.volumes[0] as Mesh, 1, HOUR_MS)
+  await site.wait(10_000)
+  await power(site, 'power-off', 'a', 1_000)
+  await power(site, 'power-on', 'a', 60_000)
+  expect([site.writers, site.harm([]).violations]).toEqual([['a2'], []])
+})
+
+test('a VM runs again after both its working replicas were fenced together, beside a failed disk', async () => {
+  const site = await siteWith([{ home: 'b2', replicas: ['a2', 'b1', 'b2'] }])
+  site.apply({ kind: 'storage', target: 'a2', how: 'disk-fails' })
+  for (const isSuspended of [true, false]) {
+    site.apply({ kind: 'suspension', isSuspended })
+    await site.wait(5_000)
+  }
+  for (const to of ['a', 'witness']) site.apply({ kind: 'cut', from: 'b', to, isOneWay: false })
+  await site.wait(30_000)
+  site.apply({ kind: 'heal' })
+  site.apply({ kind: 'unfence', target: 'b', isChecked: true })
+  await site.wait(120_000)
+  expect(site.harm([])).toMatchObject({ violations: [], down: 0 })
+})
