@@ -325,10 +325,10 @@ test('an absent, unfenced replica blocks a takeover only in freeze mode', () => 
   expect([stepWith('resource-and-stonith'), stepWith('dont-care')]).toEqual(['blocked', 'run'])
 })
 
-test('a Consistent replica reconnects to an UpToDate one, because a promotion would leave it Consistent', () => {
+test('a Consistent replica is not promoted beside an UpToDate one, because DRBD would leave it Consistent', () => {
   const view = quietView(volumeWith({ a2: {}, b1: AWAY }, { disk: 'Consistent' }), undefined)
   const step = planPromotion({ ...view, fenced: new Set(['b1']), memory: remembered(['b1'], { lostAtMs: -Infinity }) })
-  expect(step).toMatchObject({ command: { kind: 'disconnect-force', peer: 'a2' } })
+  expect(step).toBeUndefined()
 })
 
 test('a disk that LINSTOR is about to attach does not count as failed', () => {

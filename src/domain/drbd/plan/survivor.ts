@@ -160,8 +160,10 @@ export function planPromotion(view: SurvivorView): NextStep | undefined {
     one.connectionState === 'Connected' ? one.peerRole === 'Secondary' : fenced.has(one.peer),
   )
   if (!isIdle || resource.role !== 'Secondary' || hasJustLostPeer(memory)) return undefined
-  const obstacle = resource.connections.find(isDetachedPeer) ?? resource.connections.find(isConnectedUpToDate)
-  if (obstacle !== undefined) return planReconnect(view, obstacle)
+  const detached = resource.connections.find(isDetachedPeer)
+  if (detached !== undefined) return planReconnect(view, detached)
+  // DRBD would promote it and leave it Consistent. That peer's agent reconnects it, because only that end has marks (../volume/stalls.ts).
+  if (resource.connections.some(isConnectedUpToDate)) return undefined
   return {
     kind: 'run',
     command: { kind: 'take', resource: resource.name },
@@ -169,16 +171,12 @@ export function planPromotion(view: SurvivorView): NextStep | undefined {
   }
 }
 
-/**
- * DRBD refuses that promotion beside a peer whose disk has failed, and leaves the disk Consistent beside an UpToDate one. It upgrades the
- * disk when that peer connects again, but for a failed disk only without freeze mode.
- */
+/** DRBD refuses that promotion beside a peer whose disk has failed. It upgrades the disk when that peer connects without freeze mode. */
 function planReconnect(view: SurvivorView, connection: Connection): NextStep | undefined {
   const { name } = view.resource
   const { peer, peerNodeId } = connection
-  const hasFailed = isDetachedPeer(connection)
-  const why = `the disk on ${peer} ${hasFailed ? 'has failed' : 'is UpToDate'}, and DRBD calls this replica Consistent although it is the newest`
-  if (hasFailed && fencingOf(view, connection) !== 'dont-care') return setFencing('unlock', name, connection, why)
+  const why = `the disk on ${peer} has failed, and DRBD calls this replica Consistent although it is the newest`
+  if (fencingOf(view, connection) !== 'dont-care') return setFencing('unlock', name, connection, why)
   return view.tried.has(peer) ? undefined : { kind: 'run', command: { kind: 'disconnect-force', resource: name, peer, peerNodeId }, why }
 }
 

@@ -32,6 +32,14 @@ describe('a peer is accused', () => {
     expect(need(marked)).toBe('marks')
   })
 
+  test('if it is Consistent and has marks, by a writer or by a new process', () => {
+    const [idle, writing] = (['Secondary', 'Primary'] as const).map((role) =>
+      volumeWith({ b1: { peerDiskState: 'Consistent', outOfSyncKib: 4 } }, { role }),
+    )
+    const needAfter = (previous: Resource | undefined) => need(idle as Resource, { previous })
+    expect([writing, undefined, idle].map(needAfter)).toEqual(['marks', 'marks', undefined])
+  })
+
   test('but not if it is the only writer', () => {
     const writing = (outOfSyncKib: number, a2: End) => withB1({ peerRole: 'Primary', outOfSyncKib }, {}, a2)
     expect([{}, WRITER].map((a2) => need(writing(4, a2), { previous: writing(0, a2) }))).toEqual([undefined, 'marks'])

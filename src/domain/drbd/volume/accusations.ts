@@ -212,7 +212,9 @@ const isSkipped = (resource: Resource, connection: Connection): boolean =>
 /** The peer stays in this writer's generation, so a reconnect erases the marks. They can show after the volume is closed, or the peer is lost. */
 function isPassedOver(connection: Connection, { resource, previous }: RepairReading): boolean {
   const skips = (one: Resource | undefined): boolean =>
-    one?.role === 'Primary' &&
+    one !== undefined &&
+    // A new process has not seen the writer.
+    (one.role === 'Primary' || previous === undefined) &&
     hasDisk(one, 'UpToDate') &&
     one.connections.some((end) => end.peer === connection.peer && isUndecidedPeer(end))
   return markedKib(connection) > 0 && !isIncompletePeer(connection) && (skips(resource) || skips(previous))

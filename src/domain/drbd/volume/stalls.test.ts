@@ -102,3 +102,11 @@ test('lasting marks show a difference, which a reconnect does not end and a copy
 test('a replica that waits for a resync is stuck although a third one is away', () => {
   expect(reconnects(volumeWith({ b1: {}, b2: AWAY, a2: WRITER }, { disk: 'Inconsistent' }), 10_000)).toBe(true)
 })
+
+test('while a third replica is away, a Consistent peer is reconnected only if that one is fenced, and no block is marked', () => {
+  const kindOf = (isFenced: boolean, outOfSyncKib: number) => {
+    const resource = volumeWith({ a2: { peerDiskState: 'Consistent', outOfSyncKib }, b1: AWAY })
+    return nextStalls(new Map(), repairReading('a1', resource, { isFenced: () => isFenced })).get('a2')?.kind
+  }
+  expect([kindOf(true, 0), kindOf(false, 0), kindOf(true, 4)]).toEqual(['stuck', undefined, undefined])
+})

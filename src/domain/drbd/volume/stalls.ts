@@ -34,13 +34,13 @@ export type Stalls = ReadonlyMap<string, Stall>
 const isIn = ({ volumes }: Connection, ...states: readonly string[]): boolean =>
   volumes.some(({ replicationState }) => states.includes(replicationState))
 
-type StallReading = Pick<RepairReading, 'resource' | 'self' | 'reportOf' | 'nowMs'>
+type StallReading = Pick<RepairReading, 'resource' | 'self' | 'reportOf' | 'isFenced' | 'nowMs'>
 
 /** With two Primaries, the reconnect of a replica can be committed at that end only. The other end then waits for ever. */
 const isHalfOpen = ({ peer, connectionState }: Connection, { self, reportOf }: StallReading): boolean =>
   connectionState === 'Connecting' && endTo(reportOf(peer), self)?.isConnected === true
 
-function isStuck(resource: Resource, connection: Connection, resync: ResyncProgress | undefined): boolean {
+function isStuck({ resource, isFenced }: StallReading, connection: Connection, resync: ResyncProgress | undefined): boolean {
   if (connection.connectionState !== 'Connected' || isDisklessPeer(connection)) return false
   if (isIn(connection, 'WFBitMapT', 'WFBitMapS')) return true
   const connected = resource.connections.filter(({ connectionState }) => connectionState === 'Connected')
@@ -52,7 +52,11 @@ function isStuck(resource: Resource, connection: Connection, resync: ResyncProgr
   if (hasDisk(resource, 'Inconsistent')) return reachesWriter && isConnectedUpToDate(connection)
   const isLeftIncomplete =
     hasDisk(connection, 'Inconsistent') && connection.volumes.every(({ resyncSuspended }) => resyncSuspended === 'no')
-  return hasDisk(resource, 'UpToDate') && (hasDisk(connection, 'Consistent') || isLeftIncomplete) && isAllConnected(resource)
+  if (!hasDisk(resource, 'UpToDate')) return false
+  if (isAllConnected(resource)) return hasDisk(connection, 'Consistent') || isLeftIncomplete
+  // A fenced peer may stay away for days. Marks need a copy instead, because the handshake would erase them.
+  const missesOnlyFenced = resource.connections.every((one) => connected.includes(one) || isFenced(one.peer))
+  return hasDisk(connection, 'Consistent') && missesOnlyFenced && markedKib(connection) === 0
 }
 
 /** @param resync the one to this replica */
@@ -69,7 +73,7 @@ export function nextStalls(before: Stalls, reading: StallReading, resync?: Resyn
     const isRetrying =
       wasStuck && hasBothDisks && !(hasProgress && (!hasDisk(resource, 'Inconsistent') || resync?.kibPerSecond !== undefined))
     const otherwise = isHalfOpen(connection, reading) ? 'half-open' : isMarked ? 'marked' : isRetrying ? 'retrying' : undefined
-    const kind = isStuck(resource, connection, resync) ? 'stuck' : otherwise
+    const kind = isStuck(reading, connection, resync) ? 'stuck' : otherwise
     if (kind === undefined) continue
     const waitedMs = known?.kind === 'stuck' ? nowMs - known.sinceMs : (known?.waitedMs ?? 0)
     const { peer, losses } = connection
