@@ -61,6 +61,7 @@ test.each<[string, Partial<StorageEntry>, readonly string[]]>([
   const ends = [storageEntry('a2', { isOwnUpToDate: false, isConnected: false, verdict, ...change })]
   const reportOf = (peer: string) => (peer === 'a1' ? { ends, receivedAtMs: 2_000 } : undefined)
   expect([...heldPeers({ ...facts, resource: cutOff({ disk: 'Outdated' }), reportOf })]).toEqual(held)
+  expect(heldPeers({ ...facts, resource: cutOff({ disk: 'Outdated' }), reportOf, isVoter: (node) => node !== 'a1' }).size).toBe(0)
 })
 
 test.each<[string, Partial<HoldFacts>]>([

@@ -95,7 +95,9 @@ export function heldPeers(facts: HoldFacts): ReadonlySet<string> {
     const endsOf = (node: string): readonly StorageEntry[] => endsSince(facts, writer, node) ?? []
     // DRBD may have outdated every replica, and only the writer's connection then ends that.
     if (hasDisk(resource, 'Outdated')) {
-      const complete = connections.flatMap(({ peer }) => endsOf(peer).filter((end) => end.peer === writer && isOfCompleteDisk(end)))
+      const complete = connections
+        .filter((one) => mayHold(facts, one))
+        .flatMap(({ peer }) => endsOf(peer).filter((end) => end.peer === writer && isOfCompleteDisk(end)))
       return complete.length === 0 || complete.some(({ isConnected }) => isConnected)
     }
     const servesIt = (one: Connection): boolean =>

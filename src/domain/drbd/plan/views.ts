@@ -141,7 +141,8 @@ function isTooEarly(facts: PlanFacts, membership: Membership, resource: Resource
   const dependsOnThis = (peer: string): boolean =>
     hasDisk(resource, 'UpToDate') &&
     isAway(resource, peer) &&
-    reportOf(peer)?.every(({ isPrimary, isPeerUpToDate, repair }) => isPrimary && !isPeerUpToDate && repair?.isIncomplete) === true
+    reportOf(peer)?.[0]?.isPrimary === true &&
+    reportOf(peer)?.every(({ isPeerUpToDate, repair }) => !isPeerUpToDate && repair?.isIncomplete) === true
   // DRBD outdates a replica that reaches a Primary only through another node.
   if (reportOf(node)?.some(({ peer, isConnected }) => isConnected && (mayBeFrozen(peer) || dependsOnThis(peer)))) return true
   const [self, lost] = [state.self.node, connectionTo(resource, node)]

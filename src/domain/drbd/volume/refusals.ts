@@ -19,12 +19,12 @@ export interface Refusal {
 export type Refusals = ReadonlyMap<string, Refusal>
 
 /** @param isWanted no agent keeps that connection down */
-export function nextRefusals(before: Refusals, resource: Resource, isWanted: (one: Connection) => boolean, nowMs: number): Refusals {
+export function nextRefusals(before: Refusals, { connections }: Resource, isWanted: (one: Connection) => boolean, nowMs: number): Refusals {
   const refusals = new Map<string, Refusal>()
-  for (const connection of resource.connections) {
+  for (const connection of connections) {
     const { peer, connectionState, signals, isBeingSetUp } = connection
     // No event tells an operator's disconnect from the one with which DRBD aborts a resync after a promotion.
-    const isClosedOnPurpose = signals?.closedWhileUp !== undefined && ![resource, connection].some((end) => hasDisk(end, 'Inconsistent'))
+    const isClosedOnPurpose = signals?.closedWhileUp !== undefined && !hasDisk(connection, 'Inconsistent')
     if (connectionState === 'Connected' || isClosedOnPurpose || isBeingSetUp || !isWanted(connection)) continue
     const { count = 0, sinceMs = nowMs, closedAtMs } = before.get(peer) ?? {}
     if (connectionState === 'StandAlone')
