@@ -19,9 +19,9 @@ async function power(site: Site, kind: 'power-on' | 'power-off', target: string,
 }
 
 test.each([
-  ['before DRBD has saved its marks', 4_000, 1],
+  ['before DRBD has saved its marks', 3_000, 1],
   ['at the same time', 0, 0],
-  ["after the writer's fence", 40_000, 0],
+  ['a few seconds later', 6_000, 0],
 ])('no write stays off the absent replica if the last one loses its writer, and loses power %s', async (_, laterMs, fullCopies) => {
   const site = await siteWith([{ home: 'a2', replicas: ['a1', 'b1'] }])
   await power(site, 'power-off', 'b1', 30_000)

@@ -4,6 +4,7 @@
  *   this node is            it keeps out          because otherwise
  *   a complete replica      the other replicas    DRBD outdates it, and raises it as the writer connects, whose first write can then miss it
  *   one beside another      a diskless writer     the same, for the one that the writer reaches second; they disconnect when it is back
+ *   the last replica        a diskless writer     a power loss erases the marks of its last writes; one disconnect saves them
  *   an incomplete replica   a diskless writer     the writer starts a data generation that no complete replica has, and refuses all of them
  *   an Outdated replica     a diskless writer     the same, if another replica is complete
  *   a diskless writer       a rebooted replica    the same; that replica's agent may start after DRBD has connected
@@ -31,6 +32,8 @@ export interface HoldFacts {
   readonly reportOf: (peer: string) => PeerReport | undefined
   /** The firewall is known to keep DRBD's connections out. */
   readonly hasFirewall: boolean
+  /** See `nextUnsavedMarks`. */
+  readonly hasUnsavedMarks?: boolean
   readonly nowMs: number
 }
 
@@ -89,7 +92,12 @@ export function heldPeers(facts: HoldFacts): ReadonlySet<string> {
     const back = [...waitingWriters(facts)].filter((writer) => endsSince(facts, writer, writer) !== undefined)
     const replicas = connections.filter((one) => !isDisklessPeer(one) && mayHold(facts, one) && !first.includes(one))
     const mayLeave = (one: Connection): boolean => back.length > 0 && isConnectedUpToDate(one) && isConfirmed(memory?.get(one.peer))
-    return new Set([...back, ...namesOf(replicas.filter((one) => one.connectionState !== 'Connected' || mayLeave(one)))])
+    const unsaved = facts.hasUnsavedMarks === true ? diskless.filter(({ connectionState }) => connectionState !== 'StandAlone') : []
+    return new Set([
+      ...back,
+      ...namesOf(unsaved),
+      ...namesOf(replicas.filter((one) => one.connectionState !== 'Connected' || mayLeave(one))),
+    ])
   }
   const isServed = ({ peer: writer }: Connection): boolean => {
     const endsOf = (node: string): readonly StorageEntry[] => endsSince(facts, writer, node) ?? []

@@ -162,7 +162,17 @@ export function holdOf(facts: PlanFacts, membership: Membership, resource: Resou
   if (isAllConnected(resource) || !isVoter(state.self.node) || isKilling(state)) return NOBODY
   const lastFence = Math.max(...membership.members.map((member) => member.lastFence))
   const reportOf = (peer: string) => timedReportOn(facts, membership, resource.name, peer)
-  return rule({ resource, shown, memory: saved.memory, isVoter, lastFence, reportOf, hasFirewall, nowMs })
+  return rule({
+    resource,
+    shown,
+    memory: saved.memory,
+    isVoter,
+    lastFence,
+    reportOf,
+    hasFirewall,
+    hasUnsavedMarks: saved.unsavedMarks !== undefined,
+    nowMs,
+  })
 }
 
 const isVoterIn = (membership: Membership, node: string): boolean => memberOf(membership, node as NodeId)?.standing === 'voting'

@@ -24,7 +24,6 @@ import {
   isDiskless,
   isDisklessPeer,
   isIncompletePeer,
-  isKnownBehind,
   isSkippedPeer,
   isUndecidedPeer,
   isWriterWithoutDisk,
@@ -96,27 +95,22 @@ export function nextAccusations(before: Accusations, reading: AccusationReading)
 }
 
 /**
- * The absent replicas for which DRBD 9.3.3 has marks only in memory. When it loses a writer, it saves the bitmap first, and marks the last
- * writes afterwards. The next disconnect saves those, and the activity log covers them once a writer is back. After a power loss before
- * that, the resync leaves those writes out, so the state file opens with these peers accused.
+ * The fenced replicas for which DRBD 9.3.3 has marks only in memory. When it loses a writer, it saves the bitmap first, and marks the last
+ * writes afterwards. The hold's disconnect saves those (../plan/hold.ts), and the activity log covers them once there is a writer again.
+ * After a power loss before that, the resync would leave those writes out, so the state file opens with these peers accused.
  */
 export function nextUnsavedMarks(before: ReadonlySet<string> | undefined, reading: RepairReading): ReadonlySet<string> | undefined {
   const { resource, previous, isTakenOver } = reading
-  const hasLostWriter = resource.connections.some(
-    (one) =>
-      isDisklessPeer(one) &&
-      one.connectionState !== 'Connected' &&
-      one.connectionState !== 'StandAlone' &&
-      (before !== undefined || (previous && connectionTo(previous, one.peer))?.peerRole === 'Primary'),
+  const isAway = (peer: string): boolean => !isConnectedTo(resource, peer)
+  const hasLostWriter = previous?.connections.some((one) => isWriterWithoutDisk(one) && isAway(one.peer)) === true
+  if (!before && !hasLostWriter) return undefined
+  if (resource.role === 'Primary' || resource.connections.some(({ peerRole }) => peerRole === 'Primary')) return undefined
+  const replicas = (previous?.connections ?? []).filter(
+    (one) => !isDisklessPeer(one) && !hasDisk(one, 'Diskless') && !isIncompletePeer(one),
   )
-  if (!hasLostWriter || resource.connections.some(({ peerRole }) => peerRole === 'Primary')) return undefined
-  const replicas = resource.connections.filter((one) => !isDisklessPeer(one))
-  const away = replicas.filter(({ connectionState }) => connectionState !== 'Connected')
-  const wasLeftBehind = (one: Connection): boolean =>
-    previous !== undefined && !isConnectedTo(previous, one.peer) && (isTakenOver(one.peer) || isKnownBehind(one))
   // Another complete replica could resync them, and the accusation would then meet the newest data.
-  const isOnlySource = replicas.every((one) => isIncompletePeer(one) || wasLeftBehind(one))
-  const peers = away.map(({ peer }) => peer).filter((peer) => before?.has(peer) ?? isOnlySource)
+  const isOnlySource = replicas.every(({ peer, connectionState }) => connectionState !== 'Connected' && isTakenOver(peer))
+  const peers = [...(before ?? (isOnlySource ? replicas.map(({ peer }) => peer) : []))].filter(isAway)
   return peers.length > 0 ? new Set(peers) : undefined
 }
 

@@ -134,7 +134,8 @@ export function lacksRecord({ unlocked, unread, paused, formerQuorum }: SavedVol
   return command.kind === 'reads-off' ? !unread?.has(command.peer) : command.kind === 'quorum-off' && formerQuorum === undefined
 }
 
-export function afterCommand({ touched, unlocked, left, unread, paused }: SavedVolume, command: DrbdCommand): Change {
+export function afterCommand({ touched, unlocked, left, unread, paused, unsavedMarks }: SavedVolume, command: DrbdCommand): Change {
+  if (command.kind === 'disconnect-force') return unsavedMarks && { unsavedMarks: undefined }
   if (command.kind === 'resume-resync') return paused && { paused: withoutPeers(paused, [command.peer]) }
   if (command.kind === 'reads-on') return unread && { unread: withoutPeers(unread, [command.peer]) }
   if (command.kind === 'quorum-back') return { formerQuorum: undefined }
