@@ -185,12 +185,14 @@ test('if an operator chooses both of two replicas that differ, the next choice d
 })
 
 test.each([
-  ['Outdated', 'Connected'],
-  ['Inconsistent', 'Connected'],
-  ['UpToDate', 'StandAlone'],
-] as const)('a refused connection of an %s replica with marks to the writer is %s later', async (disk, connection) => {
+  ['Outdated', 'frozen', 'Connected'],
+  ['Outdated', 'running', 'StandAlone'],
+  ['Inconsistent', 'frozen', 'Connected'],
+  ['UpToDate', 'frozen', 'StandAlone'],
+] as const)('a refused connection of an %s replica with marks to a %s writer is %s later', async (disk, writer, connection) => {
   const site = await siteWithVmOn('b1')
   const [mesh, side, end] = endOf(site, 'a1', 'b1')
+  endOf(site, 'b1', 'a1')[2].isPeerOutdated = writer === 'running'
   for (const ends of [endOf(site, 'a1', 'b1'), endOf(site, 'b1', 'a1')]) loseEnd(...ends, { frozen: () => undefined })
   Object.assign(end, { connection: 'StandAlone', marks: 16 })
   side.disk = disk
