@@ -1,14 +1,5 @@
 /** Notices two connected replicas that are neither in sync nor making progress (docs/protocol/suspect-replicas.md, "Stalled resyncs"). Pure. */
-import {
-  type Connection,
-  connectionTo,
-  hasDisk,
-  isAllConnected,
-  isConnectedUpToDate,
-  isDisklessPeer,
-  markedKib,
-  type Resource,
-} from '../model.ts'
+import { type Connection, connectionTo, hasDisk, isAllConnected, isConnectedUpToDate, isDisklessPeer, markedKib } from '../model.ts'
 import { IDLE_RESYNC_MS, STALLED_AFTER_MS } from '../times.ts'
 import type { ResyncProgress } from './resync-progress.ts'
 import { endTo, isNew, type RepairReading } from './suspicion.ts'
