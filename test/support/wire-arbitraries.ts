@@ -39,7 +39,6 @@ const repair = fc.record(
     isPaused: yes,
     isUnready: yes,
     isDiffering: yes,
-    isUrgent: yes,
     priority: fc.integer(),
   },
   { requiredKeys: [] },

@@ -304,7 +304,6 @@ function writeRepair(out: ByteWriter, { repair = {}, resync }: StorageEntry): vo
       repair.isPaused === true,
       repair.isUnready === true,
       repair.isDiffering === true,
-      repair.isUrgent === true,
     ),
   )
   if (priority !== undefined) out.real(priority)
@@ -325,7 +324,6 @@ function readRepair(from: ByteReader): Pick<StorageEntry, 'repair' | 'resync'> {
     ...(flag(10) && { isPaused: true }),
     ...(flag(11) && { isUnready: true }),
     ...(flag(12) && { isDiffering: true }),
-    ...(flag(13) && { isUrgent: true }),
     ...(flag(9) && { priority: from.real() }),
   }
   if (!flag(7)) return { repair }

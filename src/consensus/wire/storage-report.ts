@@ -62,8 +62,6 @@ export interface StorageEntry {
     readonly hasMissedNothing?: true
     /** Resyncs with the peer are paused at this end. */
     readonly isPaused?: true
-    /** A pod on the reporting node is paused until the repair of this replica begins. */
-    readonly isUrgent?: true
     /** The priority of this writer's pods, while some replica is suspect. The default is 0. */
     readonly priority?: number
   }

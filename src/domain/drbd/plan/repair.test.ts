@@ -212,9 +212,3 @@ describe('the replicas on b1 and b2 are both suspect', () => {
     expect(pause('marks', {}, PAUSED)).toBeUndefined()
   })
 })
-
-test('a diskless node stops reading a suspect replica before its pod opens the volume', () => {
-  const commandWith = (hasPod: boolean) =>
-    planReads(viewOf('a2', volumeWith({ a1: {}, b1: {} }, { disk: 'Diskless' }), { isInUse: () => hasPod }), false)?.command.kind
-  expect([commandWith(true), commandWith(false)]).toEqual(['reads-off', undefined])
-})

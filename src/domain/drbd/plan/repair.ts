@@ -45,8 +45,6 @@ export interface RepairView {
   readonly paused: ReadonlySet<string>
   /** On a diskless writer: the replicas that it last wrote to. */
   readonly mirrors?: readonly string[] | undefined
-  /** Whether a pod on this node has the volume. */
-  readonly isInUse?: () => boolean
   /** See `lateReplicas`. */
   readonly late: ReadonlySet<string>
 }
@@ -67,7 +65,7 @@ export function planCopy(view: RepairView): Run | undefined {
   for (const connection of resource.connections) {
     const { peer, peerNodeId, peerRole } = connection
     const ends = reportOf(peer) ?? []
-    const { suspicion, hasMarks = false, isUrgent = false } = ends.find((end) => end.peer === self)?.repair ?? {}
+    const { suspicion, hasMarks = false } = ends.find((end) => end.peer === self)?.repair ?? {}
     const isOrdered = lastCopy?.kind === 'copy-all' ? suspicion === 'full' : lastCopy?.peer === peer && suspicion === 'marks'
     // After its resync, a target stays Inconsistent until it reaches the writer, which may be waiting for this copy.
     const isIdleTarget =
@@ -76,7 +74,7 @@ export function planCopy(view: RepairView): Run | undefined {
       connection.volumes.every(({ replicationState }) => replicationState === 'Established')
     const isAtRest =
       [isConnectedUpToDate, isSkippedPeer, isUndecidedPeer].some((is) => is(connection)) && ends[0]?.repair?.isIncomplete !== true
-    // DRBD refuses a full copy to a Primary, and would not keep it frozen during any other. Two targets at once would pause each other.
+    // DRBD does not keep a Primary frozen while it is a resync target. Two targets at once would pause each other.
     const isReady = peerRole === 'Secondary' && (isAtRest || isIdleTarget) && incomplete.every((one) => one === connection)
     if (!isReady || isOrdered || !view.currentReplicas().has(self)) continue
     const command = { resource: resource.name, peer, peerNodeId, volumes: resource.volumes.map(({ volume }) => volume) }
@@ -88,7 +86,7 @@ export function planCopy(view: RepairView): Run | undefined {
       }
     // Where reads cannot be turned off, the writer admits the peer only once the copy runs.
     const mayBegin = suspicion === 'full' && (reachesWriters(view, ends) || !canStopReads(view.shown, connection))
-    if (mayBegin && !hasUnprovenSource(view, ends) && isFirstSource(view, ends) && (isUrgent || view.mayCopyInFull(peer)))
+    if (mayBegin && !hasUnprovenSource(view, ends) && isFirstSource(view, ends) && view.mayCopyInFull(peer))
       return {
         kind: 'run',
         command: { kind: 'copy-all', ...command },
@@ -145,13 +143,13 @@ function isSuspectPeer({ resource, suspects, unread, late, reportOf }: RepairVie
   return suspects.has(peer) || late.has(peer) || (unread.has(peer) && end?.isOwnUpToDate !== true && end?.isClient !== true && !isResyncing)
 }
 
-/** A diskless node must not read from a suspect replica, unless that is its last one. A pod reads as soon as it has opened the volume. */
+/** A diskless writer must not read from a suspect replica, unless that is its last one. */
 function mayStopReading(view: RepairView): boolean {
   const { resource, shown, unread } = view
   // Options that could not be read do not turn reads on.
   const isReadable = (one: Connection): boolean =>
     !isSuspectPeer(view, one.peer) && !unread.has(one.peer) && isConnectedUpToDate(one) && (!shown || canStopReads(shown, one))
-  return isDiskless(resource) && resource.connections.some(isReadable) && (resource.role === 'Primary' || view.isInUse?.() === true)
+  return resource.role === 'Primary' && isDiskless(resource) && resource.connections.some(isReadable)
 }
 
 /** A suspicion without any mark usually ends within seconds, and orders no copy. That replica is better than one that needs a full copy. */

@@ -216,7 +216,6 @@ export function repairView(facts: PlanFacts, membership: Membership, resource: R
     mayCopyInFull,
     lastCopy,
     awaitsWriter,
-    isInUse: facts.isInUse,
     unread: saved.unread ?? NOBODY,
     paused: saved.paused ?? NOBODY,
     mirrors: saved.mirrors?.peers,

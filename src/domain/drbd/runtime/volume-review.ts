@@ -15,7 +15,6 @@ import { keepStatements, steadyAfter } from '../volume/freeze-statements.ts'
 import { nextRefusals } from '../volume/refusals.ts'
 import { FORMAT_WITH_DISK_FLAGS, ownEntries } from '../volume/report.ts'
 import { NO_STATEMENTS, peerStatements } from '../site/reports.ts'
-import { mustDelayPods } from '../volume/suspicion.ts'
 import { REPORT_AGE_MS } from '../times.ts'
 import {
   acceptedBeside,
@@ -40,7 +39,7 @@ import { reviewRepair } from './repair-review.ts'
 import type { UpVolume, Volume } from './volume.ts'
 import type { Volumes } from './volumes.ts'
 
-export interface VolumeReviewOptions extends Pick<Env, 'nowMs' | 'state' | 'log'> {
+export interface VolumeReviewOptions extends Pick<Env, 'nowMs' | 'state'> {
   readonly staleReads: PlanFacts['staleReads']
   /** The switch `drbd.repair`. */
   readonly isRepairOn: boolean
@@ -131,27 +130,11 @@ export class VolumeReview {
       ownPriority: () => this.#options.priorities?.priorityOf(name) ?? 0,
       nowMs,
     })
-    // Older formats cannot say that a disk is not ready, or suspect.
+    // Older formats cannot say that a disk is not ready.
     if (now === undefined || formatOf(now) < FORMAT_WITH_DISK_FLAGS) return
     const lastReportAtMs = (peer: string): number =>
       peers.last.get(peer as NodeId)?.receivedAtMs ?? (memberOf(now, peer as NodeId) ? Infinity : -Infinity)
     volume.unready = unreadyReplicas(resource, volume.saved, reportOf, lastReportAtMs, volumes.firstReadAtMs, nowMs)
-    const { suspicion } = volume.saved
-    const isRepairDue = suspicion !== undefined && this.mayRepair() && !state.brakes.isDryRun
-    this.#delayPods(volume, isRepairDue && mustDelayPods(suspicion, { resource, reportOf }, (peer) => volume.suspects.has(peer)))
-  }
-
-  #delayPods(volume: UpVolume, isDelayed: boolean): void {
-    const { hasPod, volumes, log } = this.#options
-    const { name: resource } = volume
-    const delay = isDelayed ? (hasPod(resource) ? 'pod-waits' : 'no-pod') : undefined
-    if (delay === volume.delay) return
-    volumes.outdate(Object.assign(volume, { delay }))
-    if (delay === 'pod-waits')
-      log.warn(
-        { resource },
-        `the pods of ${resource} are paused until the repair of its suspect replica here begins (docs/drbd-repairs.md#a-suspect-replica)`,
-      )
   }
 
   verdict(volume: UpVolume, membership: Membership): void {

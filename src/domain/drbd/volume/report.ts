@@ -31,7 +31,6 @@ export interface OwnReplica {
   readonly isDone: boolean
   /** Its suspicion is on the disk, so its peers may drop their accusations. */
   readonly isSuspicionSaved?: boolean
-  readonly delay?: 'no-pod' | 'pod-waits' | undefined
   readonly overruled?: readonly string[]
   readonly unanswered?: Unanswered | undefined
   readonly priority?: number | undefined
@@ -159,7 +158,6 @@ function repairFields(replica: OwnReplica, peer: string, connection: Connection 
       !waiting &&
       connection.signals?.returnedInTime !== undefined && { hasMissedNothing: true }),
     ...(connection !== undefined && isPausedHere(connection) && { isPaused: true }),
-    ...(replica.delay === 'pod-waits' && { isUrgent: true }),
     ...(resource.role === 'Primary' && priority !== 0 && { priority }),
   }
   if (resync?.source !== peer) return { repair }

@@ -1,10 +1,9 @@
 /** Each row of the table in suspicion.ts, as b1 sees it. */
 import { describe, expect, test } from 'vitest'
 import { AWAY, type End, repairReading, type Said, volumeWith, WRITER } from '../../../../test/support/repair-readings.ts'
-import { storageEntry } from '../../../../test/support/storage-entry.ts'
 import type { Resource } from '../model.ts'
 import { SUSPICION_SETTLE_MS } from '../times.ts'
-import { mustDelayPods, nextSuspicion, type Suspicion } from './suspicion.ts'
+import { nextSuspicion, type Suspicion } from './suspicion.ts'
 
 const healthy = volumeWith({ a1: {}, a2: WRITER })
 const risen = (ends: Readonly<Record<string, End>> = { a1: {} }) =>
@@ -201,35 +200,4 @@ test('the only replica of a writer stays free of suspicion only if an earlier re
   const alone = volumeWith({ a2: WRITER })
   const kinds = [alone, { ...alone, resyncs: 1 }, undefined].map((previous) => next(undefined, risen({}), { previous }))
   expect(kinds.map((kind) => kind !== undefined)).toEqual([false, true, true])
-})
-
-describe('pods are delayed', () => {
-  const isDelayed = (
-    own: Parameters<typeof volumeWith>[1],
-    a1: End = {},
-    kind: Suspicion['kind'] = 'full',
-    isSuspect = false,
-    isOld = false,
-  ) => {
-    const reportOf = () => ({ ends: [storageEntry('b1', isOld ? {} : { repair: {} })], receivedAtMs: 0 })
-    return mustDelayPods(
-      { kind, signal: 0, sinceMs: 0 } as Suspicion,
-      { resource: volumeWith({ a1, a2: WRITER }, own), reportOf },
-      () => isSuspect,
-    )
-  }
-
-  test('until the full copy runs, unless they have opened the volume', () => {
-    expect([isDelayed({}), isDelayed({}, AWAY), isDelayed({ disk: 'Inconsistent' })]).toEqual([true, true, true])
-    expect([isDelayed({ role: 'Primary' }), isDelayed({ disk: 'Inconsistent' }, {}, 'copying')]).toEqual([false, false])
-  })
-
-  test('only if the other replica is complete and not suspect, and its agent can order a copy', () => {
-    const cases = [
-      isDelayed({}, { peerDiskState: 'Inconsistent' }),
-      isDelayed({}, {}, 'full', true),
-      isDelayed({}, {}, 'full', false, true),
-    ]
-    expect(cases).toEqual([false, false, false])
-  })
 })

@@ -227,24 +227,5 @@ function isWithoutMarks({ resource, self, reportOf, isFenced }: RepairReading, s
   )
 }
 
-/**
- * Whether pods must not open this suspect replica, because another one can repair it. They would read its old data, and DRBD refuses a full
- * copy to a Primary. Once that copy runs, DRBD reads what is missing from the source. Any other resync may leave blocks out.
- */
-export function mustDelayPods(
-  { kind }: Suspicion,
-  { resource, reportOf }: Pick<RepairReading, 'resource' | 'reportOf'>,
-  isSuspect: (peer: string) => boolean,
-): boolean {
-  const mayBeSource = (one: Connection): boolean => {
-    const [end] = reportOf(one.peer)?.ends ?? []
-    // An agent of 0.3.0 orders no copy.
-    const isUnable = hasDisk(one, 'Diskless') || hasDisk(one, 'Inconsistent') || (end !== undefined && end.repair === undefined)
-    return !isDisklessPeer(one) && !isUnable && !isSuspect(one.peer)
-  }
-  const isSafe = hasDisk(resource, 'Diskless') || (kind === 'copying' && hasDisk(resource, 'Inconsistent'))
-  return resource.role === 'Secondary' && !isSafe && resource.connections.some(mayBeSource)
-}
-
 export const repairAdvice = (node: string): string =>
   `keep the replicas connected and the volume unused on ${node} until it is repaired (docs/runbook.md#roomfencereplicaskipped)`

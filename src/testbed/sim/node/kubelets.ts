@@ -1,6 +1,5 @@
 /** Kubernetes itself: the scheduler that binds pending pods, the attachment of disks, and the kubelets that start and end copies. */
 import { checkNoWriterLeft, checkStart, checkWriters } from '../observer/writers.ts'
-import { isStartPaused } from '../world/agent-storage.ts'
 import { bindPod, isAttachable, isSingleNodeVm, setVolumesInUse } from '../world/api.ts'
 import { liveCopy, newCopy } from '../world/copies.ts'
 import { isApiServing, isAwake, placementSeenBy, reachesApi } from '../world/links.ts'
@@ -124,7 +123,6 @@ function startCopy(world: World, { vm, disks }: SimVm, index: number): void {
   if (!node || node.guard === 'kill' || world.array?.sleepingBoot.get(index) === node.boot) return
   if (!isAttachable(world, vm, index)) return
   for (const disk of disks) attachUser(disk, index)
-  if (disks.some(({ name }) => isStartPaused(node, name))) return
   if (!disks.every((disk) => mayOpenMesh(disk, index))) return
   world.strike('starting', node)
   if (!node.isPowered || !node.hasBooted) return
