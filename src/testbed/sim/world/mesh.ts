@@ -427,7 +427,8 @@ export function writeToMesh(mesh: Mesh, node: number, { passes, isLostFor, nowMs
     skipped.push(...missed)
     side.leftOut = side.leftOut.filter((one) => endTo(side, one)?.connection !== 'Connected')
   }
-  const base = side.disk === 'UpToDate' ? side : mirrors[0]
+  // A write that continued the history of a replica with a gap would make the observer forget the missing writes.
+  const base = side.disk === 'UpToDate' ? side : (mirrors.find(({ head }) => head === mesh.acknowledged) ?? mirrors[0])
   if (!base) return false
   const before = base.head
   // The new write is deeper than every replica's head.
