@@ -1,13 +1,14 @@
 /** A second fault strikes while a volume has only one complete replica, or one complete room. */
 import { expect, test } from 'vitest'
+import { bindPod } from '../../src/testbed/sim/world/api.ts'
 import { copyAnew } from '../../src/testbed/sim/world/mesh-changes.ts'
 import { hasGap, type Mesh, type MeshSide, meshSideOn } from '../../src/testbed/sim/world/mesh.ts'
 import { Site, type SitePlan } from '../bench/site-life/site.ts'
 
 const HOUR_MS = 3_600_000
 
-async function siteWith(volumes: SitePlan['volumes']): Promise<Site> {
-  const site = new Site({ nodesOfRooms: [2, 2], hasReconnectRaces: true, rebootMs: [5_000, 5_000], watchdogMs: 5_000, volumes })
+async function siteWith(volumes: SitePlan['volumes'], change: Partial<SitePlan> = {}): Promise<Site> {
+  const site = new Site({ nodesOfRooms: [2, 2], hasReconnectRaces: true, rebootMs: [5_000, 5_000], watchdogMs: 5_000, volumes, ...change })
   await site.wait(10_000)
   site.beginEvent()
   return site
@@ -35,6 +36,24 @@ test.each([
   const gaps = volumes.flatMap(({ sides }) => sides.filter((side) => side.part === 'replica' && hasGap(side)).map(({ node }) => node))
   expect([gaps, site.suspects, counts.get('drbd copy-all') ?? 0]).toEqual([[], [], fullCopies])
   expect(site.harm([])).toMatchObject({ violations: [], down: 0 })
+})
+
+test('VMs that restart beside suspect replicas read no old data while those wait for their copy', async () => {
+  const volumes = Array.from({ length: 3 }, () => ({ home: 'a2', replicas: ['b1', 'a1'] }))
+  const site = await siteWith(volumes, { paths: 2, fullCopyMs: HOUR_MS })
+  // The writer resumes without b1 in the old data generation.
+  await power(site, 'power-off', 'b1', 3_000)
+  site.apply({ kind: 'cut', from: 'a2', to: 'a1', isOneWay: false, path: 1 })
+  await site.wait(3_000)
+  site.apply({ kind: 'heal' })
+  await site.wait(30_000)
+  await power(site, 'power-on', 'b1', 200_000)
+  const disksOnB1 = () => site.world.volumes.map((volume) => meshSideOn(volume, 2)?.disk ?? '').toSorted()
+  expect([site.suspects.length, disksOnB1()]).toEqual([3, ['Inconsistent', 'UpToDate', 'UpToDate']])
+  for (const { vm } of site.world.vms) bindPod(site.world, vm, 2)
+  await site.wait(10_000)
+  const exceptions = [...site.world.counts.keys()].filter((name) => name.startsWith('exception'))
+  expect([site.writers, exceptions, site.harm([]).violations]).toEqual([['b1', 'b1', 'b1'], [], []])
 })
 
 test('a replica that stays Consistent beside a writer gets the marked blocks, while the third one is still away', async () => {

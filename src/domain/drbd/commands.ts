@@ -20,11 +20,13 @@ interface ToPeer {
  * - `pause-resync` / `resume-resync`: whether this replica and that peer may resync each other. Writes are not affected.
  * - `get-gi`: prints the generation UUIDs towards this peer, and changes nothing.
  * - `reads-off` / `reads-on`: whether a node without a disk reads from this peer.
+ * - `prefer-remote` / `prefer-local`: whether a replica reads from its UpToDate peers. Without one, it reads its own disk.
  */
 export type DrbdCommand =
   | ({ readonly kind: 'disconnect-force' } & ToPeer)
   | ({ readonly kind: 'disconnect' } & ToPeer)
   | { readonly kind: 'take' | 'release'; readonly resource: string }
+  | { readonly kind: 'prefer-remote' | 'prefer-local'; readonly resource: string; readonly minors: readonly number[] }
   | { readonly kind: 'new-generation'; readonly resource: string; readonly minors: readonly number[] }
   | ({ readonly kind: 'unlock' } & ToPeer)
   | ({ readonly kind: 'relock' } & ToPeer)
@@ -72,6 +74,9 @@ export function commandLine(command: DrbdCommand): readonly string[] {
         String(command.peerNodeId),
         `--allow-remote-read=${command.kind === 'reads-on' ? 'yes' : 'no'}`,
       ]
+    case 'prefer-remote':
+    case 'prefer-local':
+      return ['disk-options', String(command.minors[0]), `--read-balancing=${command.kind}`]
     case 'resume-io':
       return ['resume-io', String(command.minor)]
     case 'quorum-off':
@@ -84,13 +89,14 @@ export function commandLine(command: DrbdCommand): readonly string[] {
   }
 }
 
-/** drbdsetup copies, pauses or renews one volume per run. */
+/** drbdsetup changes one volume per run. */
 export function commandLines(command: DrbdCommand): readonly (readonly string[])[] {
   const { resource } = command
   if (command.kind === 'new-generation') {
     const renewals = command.minors.map((minor) => commandLine({ kind: 'resume-io', resource, minor }))
     return [commandLine(command), ...renewals, commandLine({ kind: 'release', resource })]
   }
+  if ('minors' in command) return command.minors.map((minor) => commandLine({ ...command, minors: [minor] }))
   return 'volumes' in command ? command.volumes.map((volume) => commandLine({ ...command, volumes: [volume] })) : [commandLine(command)]
 }
 

@@ -240,6 +240,7 @@ const volume: Full<SavedVolume> = {
   mirrors: { peers: ['b1'], hasLostAll: true },
   unread: peers,
   paused: peers,
+  prefersRemote: true,
   goneDays: 3,
 }
 

@@ -93,6 +93,8 @@ const NEEDS_OPTIONS: ReadonlySet<DrbdCommand['kind']> = new Set([
   'quorum-back',
   'reads-off',
   'reads-on',
+  'prefer-remote',
+  'prefer-local',
 ])
 
 /** What the next reading must cover. A reading in progress may predate a request, so it does not count. */

@@ -28,3 +28,9 @@ test('warns while DRBD 9.3 resyncs without replication', () => {
   const turnedOff = text.replaceAll('"resync-without-replication":true', '"resync-without-replication":false')
   expect([text, turnedOff, drbdFixture('tiebreaker-idle.b2.show')].map(warns)).toEqual([true, false, false])
 })
+
+test('reads whether a replica prefers to read from its peers', () => {
+  const text = drbdFixture('resync-without-replication.show')
+  const texts = [text, text.replaceAll('prefer-local', 'prefer-remote'), drbdFixture('diskless-primary.show')]
+  expect(texts.map((one) => parseShow(one)[0]?.prefersRemote)).toEqual([false, true, undefined])
+})

@@ -34,6 +34,8 @@ export interface ShownResource {
   readonly onSuspendedPrimaryOutdated: string | undefined
   /** `off`, `majority`, `all` or a number. */
   readonly quorum: string | undefined
+  /** `read-balancing` is `prefer-remote` for each local disk. Absent without a disk. */
+  readonly prefersRemote?: boolean
   readonly connections: readonly ShownConnection[]
 }
 
@@ -47,6 +49,7 @@ export function parseShow(text: string): readonly ShownResource[] {
       name: json.text('resource'),
       onSuspendedPrimaryOutdated: options && optionalText(options, 'on-suspended-primary-outdated'),
       quorum: options && optionalText(options, 'quorum'),
+      ...readBalancing(json.has('_this_host') ? json.object('_this_host').objects('volumes') : []),
       connections: connections.toSorted((a, b) => a.peerNodeId - b.peerNodeId),
     }
   })
@@ -92,10 +95,20 @@ function readConnection(json: JsonReader): ShownConnection {
   }
 }
 
+const disksWith = (option: string, volumes: readonly JsonReader[]): readonly JsonReader[] =>
+  volumes.flatMap((volume) =>
+    volume.has('disk') && !volume.is('disk', 'none') && volume.object('disk').has(option) ? volume.object('disk') : [],
+  )
+
+function readBalancing(volumes: readonly JsonReader[]): Pick<ShownResource, 'prefersRemote'> {
+  const disks = disksWith('read-balancing', volumes)
+  return disks.length === 0 ? {} : { prefersRemote: disks.every((disk) => disk.is('read-balancing', 'prefer-remote')) }
+}
+
 /** drbdsetup 9.22 does not know this option. */
 function resyncOption(volumes: readonly JsonReader[]): Pick<ShownConnection, 'resyncsWithoutReplication'> {
   const option = 'resync-without-replication'
-  const disks = volumes.flatMap((volume) => (volume.has('disk') && volume.object('disk').has(option) ? volume.object('disk') : []))
+  const disks = disksWith(option, volumes)
   return disks.length === 0 ? {} : { resyncsWithoutReplication: disks.some((disk) => disk.boolean(option)) }
 }
 

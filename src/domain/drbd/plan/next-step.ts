@@ -17,7 +17,7 @@ import {
 import type { ShownResource } from '../adapter/show.ts'
 import { planHold, waitingWriters } from './hold.ts'
 import { planNewGeneration } from './new-generation.ts'
-import { planBitmapUuid, planCopy, planPause, planReads, planReconnect, planRetry } from './repair.ts'
+import { planBitmapUuid, planCopy, planOwnReads, planPause, planReads, planReconnect, planRetry } from './repair.ts'
 import { readAtMsOf } from '../adapter/snapshot.ts'
 import type { SurvivorView } from './survivor-view.ts'
 import { doubtAboutData, planPromotion, planSurvivor } from './survivor.ts'
@@ -52,6 +52,7 @@ export function nextStep(facts: PlanFacts, snapshot: KnownDrbd, resource: Resour
     (copies && planRetry(resource, refusals, mayConnect, nowMs)) ??
     planPause(view, copies && saved.suspicion?.kind) ??
     (copies && planCopy(view)) ??
+    planOwnReads(view, saved.suspicion?.kind, saved.prefersRemote === true) ??
     planBitmapUuid(resource, facts.dueBitmapUuid())
   return repair ? { ...repair, isFree: isFree(step) } : step
 }

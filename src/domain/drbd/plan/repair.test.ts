@@ -5,7 +5,7 @@ import { storageEntry } from '../../../../test/support/storage-entry.ts'
 import type { StorageEntry } from '../../../consensus/wire/storage-report.ts'
 import { commandLine } from '../commands.ts'
 import type { Resource } from '../model.ts'
-import { planCopy, planPause, planReads, type RepairView } from './repair.ts'
+import { planCopy, planOwnReads, planPause, planReads, type RepairView } from './repair.ts'
 
 function shownOf(resource: Resource, unread: readonly string[] = [], quorum = 'off') {
   const [shown] = snapshotOf(resource).shown
@@ -210,5 +210,32 @@ describe('the replicas on b1 and b2 are both suspect', () => {
       Array(2).fill('resume-sync pvc-1 3 0'),
     )
     expect(pause('marks', {}, PAUSED)).toBeUndefined()
+  })
+})
+
+describe('a suspect replica', () => {
+  const lineOf = (
+    state: Parameters<typeof planOwnReads>[1],
+    { isSet = false, prefersRemote = false, role = 'Secondary', suspect = '' } = {},
+  ) => {
+    const resource = { ...volumeWith({ a1: {}, a2: WRITER }), role } as Resource
+    const shown = { ...shownOf(resource), prefersRemote } as RepairView['shown']
+    const step = planOwnReads(viewOf('b1', resource, { shown, suspects: new Map([[suspect, 'full']]) }), state, isSet)
+    return step && commandLine(step.command).at(-1)
+  }
+  const [remote, local] = ['--read-balancing=prefer-remote', '--read-balancing=prefer-local']
+  const set = { isSet: true, prefersRemote: true }
+
+  test('reads from its peers if it needs a full copy or is in use, and again after an adjust', () => {
+    expect([lineOf('full'), lineOf('marks', { role: 'Primary' }), lineOf('copying', { isSet: true })]).toEqual([remote, remote, remote])
+    expect([lineOf('marks'), lineOf('full', set)]).toEqual([undefined, undefined])
+  })
+
+  test('reads its own disk again after the repair, or if the other replica is suspect too', () => {
+    expect([lineOf(undefined, set), lineOf('full', { ...set, suspect: 'a1' })]).toEqual([local, local])
+  })
+
+  test("keeps an operator's setting of prefer-remote", () => {
+    expect([lineOf('full', { prefersRemote: true }), lineOf(undefined, { prefersRemote: true })]).toEqual([undefined, undefined])
   })
 })

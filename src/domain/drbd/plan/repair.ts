@@ -74,7 +74,7 @@ export function planCopy(view: RepairView): Run | undefined {
       connection.volumes.every(({ replicationState }) => replicationState === 'Established')
     const isAtRest =
       [isConnectedUpToDate, isSkippedPeer, isUndecidedPeer].some((is) => is(connection)) && ends[0]?.repair?.isIncomplete !== true
-    // DRBD does not keep a Primary frozen while it is a resync target. Two targets at once would pause each other.
+    // DRBD refuses a full copy to a Primary, and does not keep one frozen during any other. Two targets at once would pause each other.
     const isReady = peerRole === 'Secondary' && (isAtRest || isIdleTarget) && incomplete.every((one) => one === connection)
     if (!isReady || isOrdered || !view.currentReplicas().has(self)) continue
     const command = { resource: resource.name, peer, peerNodeId, volumes: resource.volumes.map(({ volume }) => volume) }
@@ -197,6 +197,26 @@ export function planReads(view: RepairView, isAboutToThaw: boolean): Run | undef
       return { kind: 'run', command: { kind: 'reads-on', ...target }, why: `the replica on ${peer} may be read again` }
   }
   return undefined
+}
+
+/**
+ * The scheduler can start a VM on the node of a suspect replica at any time, so that replica reads from the others. A suspicion that marks
+ * cover usually ends within seconds, and needs this only for a Primary.
+ * @param isSet this agent has set the option. LINSTOR's adjust resets it
+ */
+export function planOwnReads(
+  { resource, shown, suspects }: RepairView,
+  state: Need | 'copying' | undefined,
+  isSet: boolean,
+): Run | undefined {
+  if (shown?.prefersRemote === undefined || (state === undefined && !isSet)) return undefined
+  const hasBetter = resource.connections.some((one) => !isDisklessPeer(one) && !suspects.has(one.peer))
+  const isWanted = state !== undefined && hasBetter && (isSet || state === 'full' || resource.role === 'Primary')
+  if (isWanted ? shown.prefersRemote : !isSet) return undefined
+  const target = { resource: resource.name, minors: resource.volumes.map(({ minor }) => minor) }
+  return isWanted
+    ? { kind: 'run', command: { kind: 'prefer-remote', ...target }, why: 'the replica here may lack writes' }
+    : { kind: 'run', command: { kind: 'prefer-local', ...target }, why: 'the replica here may be read again' }
 }
 
 /** A new handshake makes both ends agree on the resync. The agent connects again what it has disconnected (connections.ts). */

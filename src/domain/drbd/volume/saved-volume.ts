@@ -58,6 +58,8 @@ export interface SavedVolume extends Accusations {
   readonly mirrors?: Mirrors | undefined
   /** Peers from which this agent has turned reads off. */
   readonly unread?: ReadonlySet<string> | undefined
+  /** This agent has made the replica read from its peers. */
+  readonly prefersRemote?: true | undefined
   /** Peers with which this agent has paused resyncs. */
   readonly paused?: ReadonlySet<string> | undefined
   /** Set once DRBD no longer lists the volume: for how many days. */
@@ -118,6 +120,7 @@ export function beforeCommand(saved: SavedVolume, command: DrbdCommand): Change 
   }
   if (command.kind === 'reads-off') return unread?.has(command.peer) ? undefined : { unread: withPeer(unread, command.peer) }
   if (command.kind === 'pause-resync') return paused?.has(command.peer) ? undefined : { paused: withPeer(paused, command.peer) }
+  if (command.kind === 'prefer-remote') return saved.prefersRemote ? undefined : { prefersRemote: true }
   if (command.kind === 'quorum-off') return { formerQuorum: command.former }
   if (command.kind === 'take' || command.kind === 'new-generation') return { isTaken: true }
   if (command.kind === 'disconnect') return { left: withPeer(left, command.peer) }
@@ -138,6 +141,7 @@ export function afterCommand({ touched, unlocked, left, unread, paused, unsavedM
   if (command.kind === 'disconnect-force') return unsavedMarks && { unsavedMarks: undefined }
   if (command.kind === 'resume-resync') return paused && { paused: withoutPeers(paused, [command.peer]) }
   if (command.kind === 'reads-on') return unread && { unread: withoutPeers(unread, [command.peer]) }
+  if (command.kind === 'prefer-local') return { prefersRemote: undefined }
   if (command.kind === 'quorum-back') return { formerQuorum: undefined }
   if (command.kind === 'release' || command.kind === 'new-generation') return { isTaken: false }
   if (command.kind === 'connect') return left && { left: withoutPeers(left, [command.peer]) }

@@ -28,8 +28,20 @@ export function repairAsJson({
   mirrors,
   unread,
   paused,
+  prefersRemote,
 }: SavedVolume): object | undefined {
-  if (!suspicion && !accused && !awaitingResync && !differing && !staleMarks && !unsavedMarks && !mirrors && !unread?.size && !paused?.size)
+  if (
+    !suspicion &&
+    !accused &&
+    !awaitingResync &&
+    !differing &&
+    !staleMarks &&
+    !unsavedMarks &&
+    !mirrors &&
+    !prefersRemote &&
+    !unread?.size &&
+    !paused?.size
+  )
     return undefined
   return {
     ...(suspicion && { suspicion: suspicion.kind, rollbackSource }),
@@ -43,6 +55,7 @@ export function repairAsJson({
     ...(mirrors?.hasLostAll === true && { hasLostAll: true }),
     unread: listOf(unread),
     paused: listOf(paused),
+    prefersRemote,
   }
 }
 
@@ -113,6 +126,7 @@ export function repairOf(saved: SavedVolume, file: Fields, name: string, isSameB
     mirrors: mirrors && { peers: [...mirrors], hasLostAll: hasLostAll === true },
     // A reboot restores every option.
     unread: isSameBoot ? setOf(stored['unread']) : undefined,
+    prefersRemote: isSameBoot && stored['prefersRemote'] === true ? true : undefined,
     paused: isSameBoot ? setOf(stored['paused']) : undefined,
   }
   return { ...saved, ...Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined)) }

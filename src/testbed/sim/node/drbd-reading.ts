@@ -163,6 +163,7 @@ const shownOf = (world: World, mesh: Mesh, side: MeshSide): ShownResource => ({
   name: mesh.name,
   onSuspendedPrimaryOutdated: 'disconnect',
   quorum: side.hasQuorumOption ? 'majority' : 'off',
+  ...(side.disk !== 'Diskless' && { prefersRemote: side.prefersRemote === true }),
   connections: side.ends.map(({ peer, isLocked, isUnread }) => ({
     peer: nameOf(world, peer),
     peerNodeId: peer,

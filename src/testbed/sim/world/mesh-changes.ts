@@ -69,6 +69,10 @@ export function runMeshCommand(mesh: Mesh, side: MeshSide, command: DrbdCommand,
     case 'reads-on':
       if (end) end.isUnread = command.kind === 'reads-off'
       return end !== undefined
+    case 'prefer-remote':
+    case 'prefer-local':
+      side.prefersRemote = command.kind === 'prefer-remote'
+      return true
     case 'resume-io':
       beginGeneration(mesh, side)
       side.isFrozen = false
@@ -177,6 +181,7 @@ function setAsConfigured(mesh: Mesh, side: MeshSide): void {
     end.isUnread = false
   }
   side.hasQuorumOption = mesh.hasQuorum
+  side.prefersRemote = false
 }
 
 /** `drbdadm adjust`, which LINSTOR may run at any time. It restores the configured connections and options. */

@@ -119,6 +119,8 @@ export interface MeshSide {
   newGeneration?: 'due' | 'lost' | 'cancelled' | undefined
   /** `allow-two-primaries`, while its satellite is offline and has missed a change. */
   staleTwoPrimaries?: boolean | undefined
+  /** `read-balancing=prefer-remote`. */
+  prefersRemote?: boolean
   hasQuorumOption: boolean
   /** When DRBD comes up; Infinity while the node boots. */
   upAtMs: number

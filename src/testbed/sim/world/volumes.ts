@@ -52,7 +52,8 @@ interface Content {
  */
 export function readOn(volume: Mesh, node: number, isOrdered: boolean, isFenced: (node: number) => boolean): Content {
   const side = meshSideOn(volume, node)
-  const feed = side && feedOf(volume, side)
+  const remote = side?.prefersRemote === true ? linkedPeers(volume, side).find(({ disk }) => disk === 'UpToDate') : undefined
+  const feed = remote ?? (side && feedOf(volume, side))
   // A diskless node reads from any connected replica. A failover has checked that against the fenced ones.
   const isAwaited = ({ head, node: other, isUp }: Mesh['sides'][number]): boolean =>
     !contains(feed?.head, head) &&
