@@ -239,3 +239,8 @@ describe('a suspect replica', () => {
     expect([lineOf('full', { prefersRemote: true }), lineOf(undefined, { prefersRemote: true })]).toEqual([undefined, undefined])
   })
 })
+
+test('a diskless node stops reading a suspect replica before it is promoted, but not while LINSTOR changes it', () => {
+  const commandWith = (b1: End) => planReads(viewOf('a2', volumeWith({ a1: {}, b1 }, { disk: 'Diskless' }), {}), false)?.command.kind
+  expect([commandWith({}), commandWith({ ...AWAY, isBeingSetUp: true })]).toEqual(['reads-off', undefined])
+})

@@ -143,13 +143,13 @@ function isSuspectPeer({ resource, suspects, unread, late, reportOf }: RepairVie
   return suspects.has(peer) || late.has(peer) || (unread.has(peer) && end?.isOwnUpToDate !== true && end?.isClient !== true && !isResyncing)
 }
 
-/** A diskless writer must not read from a suspect replica, unless that is its last one. */
+/** A diskless node must not read from a suspect replica, unless that is its last one. A pod can open the volume at any time. */
 function mayStopReading(view: RepairView): boolean {
   const { resource, shown, unread } = view
   // Options that could not be read do not turn reads on.
   const isReadable = (one: Connection): boolean =>
     !isSuspectPeer(view, one.peer) && !unread.has(one.peer) && isConnectedUpToDate(one) && (!shown || canStopReads(shown, one))
-  return resource.role === 'Primary' && isDiskless(resource) && resource.connections.some(isReadable)
+  return isDiskless(resource) && resource.connections.some(isReadable)
 }
 
 /** A suspicion without any mark usually ends within seconds, and orders no copy. That replica is better than one that needs a full copy. */
@@ -182,6 +182,8 @@ function expectsReadable(view: RepairView): boolean {
 export function planReads(view: RepairView, isAboutToThaw: boolean): Run | undefined {
   const { resource, shown, suspects, unread, late } = view
   if (suspects.size + unread.size + late.size === 0) return undefined
+  // A command that meets LINSTOR's removal of the resource can hang.
+  if (resource.role !== 'Primary' && resource.connections.some(({ isBeingSetUp }) => isBeingSetUp)) return undefined
   const mayStop = mayStopReading(view)
   const mayStayOff = resource.suspended.fencing && !isAboutToThaw && expectsReadable(view)
   for (const connection of resource.connections) {
