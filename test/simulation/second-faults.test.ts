@@ -14,6 +14,9 @@ async function siteWith(volumes: SitePlan['volumes'], change: Partial<SitePlan> 
   return site
 }
 
+const gapsOf = ({ world }: Site): readonly number[] =>
+  world.volumes.flatMap(({ sides }) => sides.filter((side) => side.part === 'replica' && hasGap(side)).map(({ node }) => node))
+
 async function power(site: Site, kind: 'power-on' | 'power-off', target: string, thenMs: number): Promise<void> {
   site.apply({ kind, target })
   await site.wait(thenMs)
@@ -32,9 +35,7 @@ test.each([
   await power(site, 'power-on', 'b1', 10_000)
   site.apply({ kind: 'unfence', target: 'a', isChecked: true })
   await site.wait(120_000)
-  const { volumes, counts } = site.world
-  const gaps = volumes.flatMap(({ sides }) => sides.filter((side) => side.part === 'replica' && hasGap(side)).map(({ node }) => node))
-  expect([gaps, site.suspects, counts.get('drbd copy-all') ?? 0]).toEqual([[], [], fullCopies])
+  expect([gapsOf(site), site.suspects, site.world.counts.get('drbd copy-all') ?? 0]).toEqual([[], [], fullCopies])
   expect(site.harm([])).toMatchObject({ violations: [], down: 0 })
 })
 
@@ -54,6 +55,20 @@ test('VMs that restart beside suspect replicas read no old data while those wait
   await site.wait(10_000)
   const exceptions = [...site.world.counts.keys()].filter((name) => name.startsWith('exception'))
   expect([site.writers, exceptions, site.harm([]).violations]).toEqual([['b1', 'b1', 'b1'], [], []])
+})
+
+test('a replica whose resync ends while the writer is cut off gets the write that hung', async () => {
+  const site = await siteWith(
+    Array.from({ length: 4 }, () => ({ home: 'b2', replicas: ['a1', 'a2', 'b1'] })),
+    { paths: 2 },
+  )
+  for (const volume of site.world.volumes) copyAnew(volume, 2, site.world.timeline.nowMs + 12_500)
+  await site.wait(10_000)
+  for (const to of ['a1', 'a2', 'b1']) site.apply({ kind: 'cut', from: 'b2', to, isOneWay: false, path: 1 })
+  await site.wait(9_000)
+  site.apply({ kind: 'heal' })
+  await site.wait(60_000)
+  expect([gapsOf(site), site.suspects, site.harm([])]).toMatchObject([[], [], { violations: [], down: 0 }])
 })
 
 test('a replica that stays Consistent beside a writer gets the marked blocks, while the third one is still away', async () => {

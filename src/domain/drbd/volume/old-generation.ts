@@ -62,7 +62,10 @@ export function nextMirrors(
   const hasCaughtUp = (peer: string): boolean => !isFenced(peer) && reportOf(peer)?.ends[0]?.isOwnUpToDate === true
   const names = new Set([...(before?.peers ?? []), ...resource.connections.map(({ peer }) => peer)])
   const absent = [...names].filter((peer) => !isConnectedTo(resource, peer) && (wasMirror(peer) || hasCaughtUp(peer)))
-  return { mirrors: { peers, hasLostAll: false, resumedAtMs }, leftOut: hasLostAll || hasRegainedOne ? absent : [] }
+  // The writes that hung go only to the former replicas. Their marks for a late one count only if no handshake with it follows.
+  const isApart = (peer: string): boolean => reportOf(peer)?.ends.every((end) => !wasMirror(end.peer) || !end.isConnected) === true
+  const late = peers.filter((peer) => !wasMirror(peer) && isApart(peer))
+  return { mirrors: { peers, hasLostAll: false, resumedAtMs }, leftOut: hasLostAll || hasRegainedOne ? [...absent, ...late] : [] }
 }
 
 /** A report has no flag for this state. An UpToDate replica that is suspect looks the same, and must not be read either. */
