@@ -85,7 +85,8 @@ export class Containment {
   /** Applies `pausedVolumes`. The protocol does not rely on this pause, so its failure never causes a reset. */
   pauseVolumeUsers(mayResume: () => boolean): Promise<readonly Unverified[]> {
     const isFree = (): boolean => this.#state === 'free'
-    const pass = this.#pass(async () =>
+    // It verifies nothing, so it must not count as a pass that replaces the periodic check.
+    const pass = this.#semaphore.run(async () =>
       isFree() ? this.pods.pauseVolumeUsers(() => isFree() && mayResume()) : this.pods.killVolumeUsers(),
     )
     return pass.catch((error: unknown) => [{ podUid: 'node', reason: String(error) }])

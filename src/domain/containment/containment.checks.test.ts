@@ -1,0 +1,20 @@
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { Containment } from './containment.ts'
+
+test('a pending pass for single volumes does not replace the periodic check of a pause', async () => {
+  const [interval, kill] = [Promise.withResolvers<void>(), Promise.withResolvers<[]>()]
+  const sleeps = [interval.promise]
+  const onVerified = vi.fn<() => void>()
+  const options = { nowMs: () => 0, sleep: () => sleeps.pop() ?? new Promise(() => undefined), killTimeoutMs: 1_000, onVerified }
+  const containment = new Containment({} as never, options as never)
+  onTestFinished(() => containment.stop())
+  vi.spyOn(containment.pods, 'contain').mockResolvedValue([])
+  vi.spyOn(containment.pods, 'killVolumeUsers').mockReturnValue(kill.promise)
+  await containment.pause()
+  void containment.pauseVolumeUsers(() => false)
+  for (const end of [() => interval.resolve(), () => kill.resolve([])]) {
+    end()
+    await new Promise(setImmediate)
+  }
+  expect(onVerified).toHaveBeenCalledOnce()
+})
