@@ -39,15 +39,36 @@ test.each([
   expect(site.harm([])).toMatchObject({ violations: [], down: 0 })
 })
 
-test('VMs that restart beside suspect replicas read no old data while those wait for their copy', async () => {
-  const volumes = Array.from({ length: 3 }, () => ({ home: 'a2', replicas: ['b1', 'a1'] }))
-  const site = await siteWith(volumes, { paths: 2, fullCopyMs: HOUR_MS })
-  // The writer resumes without b1 in the old data generation.
+/** The writer on a2 stays in the old data generation. */
+async function resumeWithoutB1(site: Site): Promise<void> {
   await power(site, 'power-off', 'b1', 3_000)
   site.apply({ kind: 'cut', from: 'a2', to: 'a1', isOneWay: false, path: 1 })
   await site.wait(3_000)
   site.apply({ kind: 'heal' })
   await site.wait(30_000)
+}
+
+test('a former writer does not accuse a repaired replica again when the VM returns to it', async () => {
+  const site = await siteWith(
+    [
+      { home: 'a2', replicas: ['a1', 'b1'] },
+      { home: 'b2', replicas: ['a2', 'b2'] },
+    ],
+    { paths: 2 },
+  )
+  await resumeWithoutB1(site)
+  site.apply({ kind: 'migrate', vm: 0, to: 'b2' })
+  await site.wait(20_000)
+  await power(site, 'power-on', 'b1', 60_000)
+  site.apply({ kind: 'migrate', vm: 0, to: 'a2' })
+  await site.wait(30_000)
+  expect([site.writers, gapsOf(site), site.world.counts.get('drbd copy-all')]).toEqual([['a2', 'b2'], [], 1])
+})
+
+test('VMs that restart beside suspect replicas read no old data while those wait for their copy', async () => {
+  const volumes = Array.from({ length: 3 }, () => ({ home: 'a2', replicas: ['b1', 'a1'] }))
+  const site = await siteWith(volumes, { paths: 2, fullCopyMs: HOUR_MS })
+  await resumeWithoutB1(site)
   await power(site, 'power-on', 'b1', 200_000)
   const disksOnB1 = () => site.world.volumes.map((volume) => meshSideOn(volume, 2)?.disk ?? '').toSorted()
   expect([site.suspects.length, disksOnB1()]).toEqual([3, ['Inconsistent', 'UpToDate', 'UpToDate']])

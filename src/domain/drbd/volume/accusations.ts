@@ -40,6 +40,8 @@ export interface Accusation {
   readonly signal: number
   /** It follows from `use-replica` on this node. */
   readonly isChosen?: true
+  /** On a diskless node: a replica's agent has taken it over. */
+  readonly isRelayed?: true
 }
 
 export interface Accusations {
@@ -89,9 +91,22 @@ export function nextAccusations(before: Accusations, reading: AccusationReading)
     const found = seen && known?.need !== 'full' ? { ...seen, signal: known?.signal ?? seen.signal, atMs: nowMs } : known
     if (found === undefined) continue
     const accusation = found.need === 'marks' && isDisturbedAfter(found.signal, reading) ? { ...found, need: 'full' as const } : found
-    if (!isHandedOver(accusation, connection, reading)) accused.set(peer, accusation)
+    if (!isHandedOver(accusation, connection, reading))
+      accused.set(peer, isRelayed(peer, reading) ? { ...accusation, isRelayed: true } : accusation)
   }
   return { accused: accused.size > 0 ? accused : undefined, awaitingResync: awaitingResync.size > 0 ? awaitingResync : undefined }
+}
+
+const isRelayed = (peer: string, { resource, reportOf }: RepairReading): boolean =>
+  isDiskless(resource) && resource.connections.some((one) => endTo(reportOf(one.peer), peer)?.repair?.accusation === 'full')
+
+/**
+ * The accusations that outlive the process and the volume. A diskless node that has given up the volume does not see the repair, and would
+ * repeat its accusation at the next attach, which may be a failover to that replica.
+ */
+export function lastingAccusations(accused: Accusations['accused']): Accusations['accused'] {
+  const lasting = [...(accused ?? [])].filter(([, one]) => one.isRelayed !== true)
+  return lasting.length > 0 ? new Map(lasting) : undefined
 }
 
 /**

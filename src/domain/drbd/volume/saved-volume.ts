@@ -6,7 +6,7 @@ import type { DrbdCommand } from '../commands.ts'
 import type { FrozenWriter } from './frozen-writers.ts'
 import { distrust, isTrusted, type ReplicaMemory } from './memory.ts'
 import { type Connection, hasDisk, isConnectedUpToDate, isConsistent, isDetached, isDisklessPeer, type Resource } from '../model.ts'
-import { type Accusations, accusedInFull } from './accusations.ts'
+import { type Accusations, accusedInFull, lastingAccusations } from './accusations.ts'
 import type { Mirrors } from './old-generation.ts'
 import type { StaleMarks } from './stale-marks.ts'
 import type { Suspicion } from './suspicion.ts'
@@ -79,7 +79,7 @@ export const distrusted = ({ memory }: SavedVolume): Change => ({ memory: memory
  */
 export function afterVanishing(saved: SavedVolume): SavedVolume | undefined {
   const { touched, unlocked, stated, formerQuorum, suspicion, rollbackSource, accused, awaitingResync, differing } = saved
-  const kept = { formerQuorum, suspicion, accused, awaitingResync, differing }
+  const kept = { formerQuorum, suspicion, accused: lastingAccusations(accused), awaitingResync, differing }
   const isEmpty = touched.size + stated.size === 0 && Object.values(kept).every((value) => value === undefined)
   return isEmpty ? undefined : { ...kept, rollbackSource, touched, unlocked, stated, goneDays: 0 }
 }
