@@ -103,7 +103,7 @@ export function keepEvidence({ directory, history }: Site, target: string): void
   }
   const isKept = (path: string): boolean => {
     const entry = statSync(path, { throwIfNoEntry: false })
-    return entry?.isDirectory() ? !path.endsWith('/programs') : entry?.isFile() === true && !path.endsWith('.disk')
+    return entry?.isDirectory() ? !path.endsWith('/programs') : entry?.isFile() === true && !/\.(?:disk|mjs)$/.test(path)
   }
   cpSync(directory, target, { recursive: true, filter: isKept })
 }

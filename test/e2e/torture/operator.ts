@@ -12,7 +12,7 @@ import { run } from '../pod/image/run.ts'
 import { missingWrites } from './judge.ts'
 import type { NodeName, Volume } from './layout.ts'
 import { migratingVms } from './linstor.ts'
-import type { Site } from './site.ts'
+import { agentOf, type Site } from './site.ts'
 
 const RESTART_MS = 10_000
 const ABOUT_DATA = new Set(['replica-skipped', 'replicas-differ'])
@@ -55,7 +55,7 @@ export async function settleDoubt(site: Site, volume: Volume): Promise<void> {
   if (kept === undefined) return
   const words = ['use-replica', '--resource', volume.name, '--by', 'operator', '--config', join(site.directory, `${kept}.yaml`)]
   site.note(
-    `use-replica for ${volume.name} on ${kept}: ${(await run(process.execPath, [site.agent, ...words]).catch(String)).replaceAll('\n', ' ')}`,
+    `use-replica for ${volume.name} on ${kept}: ${(await run(process.execPath, [agentOf(site.directory, kept), ...words]).catch(String)).replaceAll('\n', ' ')}`,
   )
 }
 

@@ -6,12 +6,12 @@ import { Faults } from './faults.ts'
 import { stallsOf } from './judge.ts'
 import { BLOCK_BYTES, BLOCKS, VOLUMES } from './layout.ts'
 import { drbdProblems, type Failure, judgeSite } from './recovery.ts'
-import { describeFault, type FaultKind, planRound, type PlannedFault } from './schedule.ts'
+import { describeFault, type FaultKind, type PlannedFault } from './schedule.ts'
 import type { Site } from './site.ts'
 
 export interface Plan {
-  readonly seed: number
-  readonly kinds: readonly FaultKind[]
+  /** Resolves when the round's faults are repaired. */
+  readonly cause: (site: Site, round: number, print: (line: string) => void) => Promise<readonly FaultKind[]>
   /** The number of the next round, or undefined when the time is over. */
   readonly nextRound: () => number | undefined
 }
@@ -30,7 +30,11 @@ const STALL_MS = 3_000
 /** The agents confirm a replica after its connections have been steady for some seconds. */
 const CALM_MS = 10_000
 
-async function causeFaults(site: Site, planned: readonly PlannedFault[], print: (line: string) => void): Promise<readonly FaultKind[]> {
+export async function causeFaults(
+  site: Site,
+  planned: readonly PlannedFault[],
+  print: (line: string) => void,
+): Promise<readonly FaultKind[]> {
   const faults = new Faults(site)
   const caused = planned.map(async ({ atMs, fault }) => {
     await sleep(stretched(atMs), undefined, { signal: site.signal })
@@ -57,7 +61,7 @@ export async function runRounds(site: Site, plan: Plan, tally: Tally, show: (lin
   for (let round = plan.nextRound(); round !== undefined; round = plan.nextRound()) {
     await Promise.all([site.linstor.setResyncSpeed('slow'), sleep(stretched(CALM_MS), undefined, { signal: site.signal })])
     print(`round ${round}`)
-    const faults = await causeFaults(site, planRound(plan.seed, round, plan.kinds), print)
+    const faults = await plan.cause(site, round, print)
     print('  all faults are repaired')
     const { failures, interventions } = await judgeSite(site, print, async () => saveState(site, `before-operator-${round}`))
     tally.rounds++

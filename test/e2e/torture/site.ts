@@ -1,5 +1,5 @@
 /** The demo's cluster on the guests' DRBD, with the torture test's writers as its VMs. */
-import { appendFileSync, readFileSync, writeFileSync } from 'node:fs'
+import { appendFileSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { parse, stringify } from 'yaml'
 import { defaultTimings } from '../../../src/consensus/protocol/timings.ts'
@@ -25,8 +25,6 @@ import { Linstor } from './linstor.ts'
 
 export interface Site {
   readonly directory: string
-  /** The agents' bundle. */
-  readonly agent: string
   readonly store: Store
   readonly network: Network
   readonly cluster: Cluster
@@ -54,6 +52,15 @@ const MIGRATION_MS = 25_000
 /** The shipped timings, except for waits that would only idle after each fence. */
 const TIMINGS = { ...defaultTimings, apiCallMs: 4_000, bootGraceMs: 30_000 }
 const FAILOVER = { rejoinAfterMs: 3_000, unfenceBackoffMs: 0 }
+
+/** A link to the bundle that this node runs. */
+export const agentOf = (directory: string, node: string): string => join(directory, `${node}.mjs`)
+
+/** Takes effect when the node's agent starts. */
+export function installAgent(directory: string, node: string, bundle: string): void {
+  rmSync(agentOf(directory, node), { force: true })
+  symlinkSync(bundle, agentOf(directory, node))
+}
 
 function configure(options: SetupOptions, node: string): void {
   const file = join(options.directory, `${node}.yaml`)
@@ -89,7 +96,7 @@ function withVolumes(node: DemoNode, linstor: () => Linstor): DemoNode {
 }
 
 async function createNodes(options: SetupOptions, network: Network, linstor: () => Linstor) {
-  const { directory, program, storage = '' } = options
+  const { directory, storage = '' } = options
   const programs = { ...(await preparePrograms(join(directory, 'programs'))), vm: join(import.meta.dirname, 'writer.main.ts') }
   const driver = { program: storage, layout: '' }
   const nodes = NODES.map((name) => {
@@ -105,7 +112,7 @@ async function createNodes(options: SetupOptions, network: Network, linstor: () 
       resources: [],
       observerLog: join(directory, HISTORY_FILE),
       reachesApi: () => network.reaches({ site: room, node: name }, API_SITE),
-      agentCommand: [...program, 'agent', '--config', join(directory, `${name}.yaml`)],
+      agentCommand: [process.execPath, ...NODE_FLAGS, agentOf(directory, name), 'agent', '--config', join(directory, `${name}.yaml`)],
       watchdogTimeoutSeconds: Math.ceil(stretched(WATCHDOG_SECONDS)),
       ...stretchAll(options, { agentRestartMs: 500, bootDelayMs: 500, vmIntervalMs: WRITE_EVERY_MS }),
     })
@@ -150,6 +157,7 @@ export async function startTortureSite(directory: string, image: GuestImage, age
     program: [process.execPath, ...NODE_FLAGS, agent],
     print: note,
   }
+  for (const node of NODES) installAgent(directory, node, agent)
   const guests = new Guests(image, directory)
   const history = new History(join(directory, HISTORY_FILE))
   const over = new AbortController()
@@ -164,5 +172,5 @@ export async function startTortureSite(directory: string, image: GuestImage, age
     keepAwake(addressOf(node.name), signal)
     node.onEvent((event) => event.type.startsWith('pod') || note(`${node.name}: ${Object.values(event).join(' ')}`))
   }
-  return { directory, agent, store, network, cluster, nodes, guests, linstor, history, note, signal }
+  return { directory, store, network, cluster, nodes, guests, linstor, history, note, signal }
 }

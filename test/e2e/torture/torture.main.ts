@@ -9,9 +9,10 @@ import { aNumber, createProgram, wholeNumber } from '../../../src/app/cli/option
 import { createEndings } from '../../../src/testbed/demo/run/endings.ts'
 import { keepEvidence, timeOfDay } from './evidence.ts'
 import { buildGuestImage, type GuestImage, layGuestNetwork, missingForGuests } from './guests.ts'
-import { countCosts, type Plan, runRounds, summaryOf, type Tally } from './rounds.ts'
-import { FAULT_KINDS, type FaultKind } from './schedule.ts'
+import { causeFaults, countCosts, type Plan, runRounds, summaryOf, type Tally } from './rounds.ts'
+import { FAULT_KINDS, type FaultKind, planRound } from './schedule.ts'
 import { type Site, startTortureSite } from './site.ts'
+import { changeVersions, VERSION_ROUNDS } from './versions.ts'
 
 /** Set once this program runs in its own namespaces. */
 const IS_ISOLATED = 'ROOMFENCE_TORTURE_ISOLATED'
@@ -25,15 +26,34 @@ const options = createProgram('test:torture')
   .option('--first-round <number>', 'start at this round, to repeat a failure', wholeNumber(1, 9_999), 1)
   .addOption(new Option('--faults <kinds...>', 'only these kinds').choices(FAULT_KINDS).default(FAULT_KINDS, 'all'))
   .option('--agents <checkout>', 'run the agents of another checkout', join(import.meta.dirname, '../../..'))
+  .addOption(
+    new Option('--upgrade-from <checkout>', 'upgrade and roll back beside stale replicas').conflicts([
+      'agents',
+      'faults',
+      'seed',
+      'minutes',
+    ]),
+  )
   .option('--keep', 'keep the logs and traces even if nothing fails')
   .parse()
-  .opts<{ drbd: string; seed: number; minutes: number; firstRound: number; faults: readonly FaultKind[]; agents: string; keep?: true }>()
+  .opts<{
+    drbd: string
+    seed: number
+    minutes: number
+    firstRound: number
+    faults: readonly FaultKind[]
+    agents: string
+    upgradeFrom?: string
+    keep?: true
+  }>()
 
-const builder = resolve(options.agents, 'deploy/build.ts')
+const builderOf = (checkout: string): string => resolve(checkout, 'deploy/build.ts')
 
-async function buildAgent(directory: string): Promise<string> {
-  const { buildBundle } = (await import(pathToFileURL(builder).href)) as { readonly buildBundle: (file: string) => Promise<unknown> }
-  const agent = join(directory, 'bundle/roomfence.mjs')
+async function buildAgent(checkout: string, directory: string): Promise<string> {
+  const { buildBundle } = (await import(pathToFileURL(builderOf(checkout)).href)) as {
+    readonly buildBundle: (file: string) => Promise<unknown>
+  }
+  const agent = join(mkdtempSync(join(directory, 'bundle-')), 'roomfence.mjs')
   await buildBundle(agent)
   return agent
 }
@@ -74,15 +94,23 @@ async function runSite({ directory: parent, image, agent, plan, tally, interrupt
 async function torture(directory: string): Promise<void> {
   process.env['NODE_COMPILE_CACHE'] = join(directory, 'compile-cache')
   await layGuestNetwork()
-  const [image, agent] = await Promise.all([buildGuestImage(resolve(options.drbd), directory), buildAgent(directory)])
+  const [image, agent] = await Promise.all([buildGuestImage(resolve(options.drbd), directory), buildAgent(options.agents, directory)])
+  const previous = options.upgradeFrom === undefined ? undefined : await buildAgent(options.upgradeFrom, directory)
   let untilMs = performance.now() + options.minutes * 60_000
   let round = options.firstRound
-  const hasTime = (): boolean => performance.now() < untilMs || (round === options.firstRound && untilMs > 0)
+  const hasTime = (): boolean =>
+    untilMs > 0 && (previous === undefined ? performance.now() < untilMs || round === options.firstRound : round <= VERSION_ROUNDS.length)
   const interrupted = Promise.race([once(process, 'SIGINT'), once(process, 'SIGTERM')]).then(() => (untilMs = 0))
-  const plan = { seed: options.seed, kinds: options.faults, nextRound: () => (hasTime() ? round++ : undefined) }
+  const plan: Plan = {
+    cause: async (site, number, show) =>
+      previous === undefined
+        ? causeFaults(site, planRound(options.seed, number, options.faults), show)
+        : changeVersions(site, number, { previous, present: agent }, show),
+    nextRound: () => (hasTime() ? round++ : undefined),
+  }
   const tally: Tally = { rounds: 0, faults: [], failures: [], interventions: [], stallsMs: [], resyncsInKib: [] }
   try {
-    while (hasTime()) await runSite({ directory, image, agent, plan, tally, interrupted })
+    while (hasTime()) await runSite({ directory, image, agent: previous ?? agent, plan, tally, interrupted })
   } finally {
     for (const line of summaryOf(tally)) print(line)
   }
@@ -91,7 +119,8 @@ async function torture(directory: string): Promise<void> {
 
 /** The namespaces end with this program, and with them every guest. The shell is their first process, and collects the orphans. */
 function isolate(): void {
-  const reason = missingForGuests(options.drbd) ?? (existsSync(builder) ? undefined : `${options.agents} is not a checkout of roomfence`)
+  const wrong = [options.agents, options.upgradeFrom].find((checkout) => checkout !== undefined && !existsSync(builderOf(checkout)))
+  const reason = missingForGuests(options.drbd) ?? (wrong === undefined ? undefined : `${wrong} is not a checkout of roomfence`)
   if (reason === undefined) {
     const namespaces = ['unshare', '--net', '--pid', '--fork', '--kill-child', '--mount-proc']
     const first = ['sh', '-c', 'mount -t tmpfs none /dev/shm; trap : INT TERM; "$@"; exit', 'sh']
