@@ -66,7 +66,7 @@ export function accusedInFull(
   isChosen = false,
 ): Accusations['accused'] {
   const added = [...peers].map((peer) => [peer, { need: 'full', atMs, signal: 0, ...(isChosen && { isChosen }) }] as const)
-  return added.length === 0 ? accused : new Map([...(accused ?? []), ...added])
+  return added.length === 0 ? accused : new Map<string, Accusation>([...(accused ?? []), ...added])
 }
 
 export function nextAccusations(before: Accusations, reading: AccusationReading): Accusations {
@@ -98,10 +98,11 @@ export function nextAccusations(before: Accusations, reading: AccusationReading)
 }
 
 const isRelayed = (peer: string, { resource, reportOf }: RepairReading): boolean =>
-  isDiskless(resource) && resource.connections.some((one) => endTo(reportOf(one.peer), peer)?.repair?.accusation === 'full')
+  isDiskless(resource) &&
+  resource.connections.some((one) => !isDisklessPeer(one) && endTo(reportOf(one.peer), peer)?.repair?.accusation === 'full')
 
 /**
- * The accusations that outlive the process and the volume. A diskless node that has given up the volume does not see the repair, and would
+ * The accusations that outlive the volume. A diskless node that has given up the volume does not see the repair, and would
  * repeat its accusation at the next attach, which may be a failover to that replica.
  */
 export function lastingAccusations(accused: Accusations['accused']): Accusations['accused'] {

@@ -3,7 +3,7 @@
  * That version drops `repair` when it writes the file, and its gaps then count.
  */
 import { fieldsOf } from '../../../lib/disk/state-file.ts'
-import { accusedInFull, lastingAccusations } from './accusations.ts'
+import { accusedInFull } from './accusations.ts'
 import type { SavedVolume } from './saved-volume.ts'
 
 type Fields = Readonly<Record<string, unknown>>
@@ -45,7 +45,7 @@ export function repairAsJson({
     return undefined
   return {
     ...(suspicion && { suspicion: suspicion.kind, rollbackSource }),
-    accused: listOf(lastingAccusations(accused)?.keys()),
+    accused: listOf(accused?.keys()),
     chosenOver: listOf([...(accused ?? [])].flatMap(([peer, { isChosen }]) => (isChosen ? [peer] : []))),
     awaitingResync: listOf(awaitingResync),
     differing: listOf(differing),
