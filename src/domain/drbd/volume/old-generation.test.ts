@@ -83,3 +83,12 @@ describe('a replica that the writer had not been writing to', () => {
     expect(cases).toEqual([true, true, true, false])
   })
 })
+
+test('a replica that caught up during the freeze is left out if it is one of three, or reports no connection to the other', () => {
+  const after = (others: Readonly<Record<string, End>>, isConnected: boolean) => {
+    const writer = volumeWith({ ...others, b1: {} }, { role: 'Primary', disk: 'Diskless' })
+    const reading = repairReading('a2', writer, { said: { b1: { peer: 'a1', isConnected } } })
+    return nextMirrors({ peers: Object.keys(others), hasLostAll: true }, reading, undefined).leftOut
+  }
+  expect([after({ a1: {}, b2: {} }, true), after({ a1: {} }, false), after({ a1: {} }, true)]).toEqual([['b1'], ['b1'], []])
+})

@@ -64,7 +64,9 @@ export function nextMirrors(
   const absent = [...names].filter((peer) => !isConnectedTo(resource, peer) && (wasMirror(peer) || hasCaughtUp(peer)))
   // The writes that hung go only to the former replicas. Their marks for a late one count only if no handshake with it follows.
   const isApart = (peer: string): boolean => reportOf(peer)?.ends.every((end) => !wasMirror(end.peer) || !end.isConnected) === true
-  const late = peers.filter((peer) => !wasMirror(peer) && isApart(peer))
+  // The hold parts three replicas, and a report may be older than that.
+  const mayHaveParted = resource.connections.filter((one) => !isDisklessPeer(one)).length > 2
+  const late = peers.filter((peer) => !wasMirror(peer) && (mayHaveParted || isApart(peer)))
   return { mirrors: { peers, hasLostAll: false, resumedAtMs }, leftOut: hasLostAll || hasRegainedOne ? [...absent, ...late] : [] }
 }
 
