@@ -216,11 +216,12 @@ describe('the replicas on b1 and b2 are both suspect', () => {
 describe('a suspect replica', () => {
   const lineOf = (
     state: Parameters<typeof planOwnReads>[1],
-    { isSet = false, prefersRemote = false, role = 'Secondary', suspect = '' } = {},
+    { isSet = false, prefersRemote = false, role = 'Secondary', suspect = '', need = 'full', isHeard = true, third = {} } = {},
   ) => {
-    const resource = { ...volumeWith({ a1: {}, a2: WRITER }), role } as Resource
+    const resource = { ...volumeWith({ a1: {}, a2: WRITER, ...third }), role } as Resource
     const shown = { ...shownOf(resource), prefersRemote } as RepairView['shown']
-    const step = planOwnReads(viewOf('b1', resource, { shown, suspects: new Map([[suspect, 'full']]) }), state, isSet)
+    const reportOf = () => (isHeard ? [storageEntry('b1', { isOwnUpToDate: true })] : undefined)
+    const step = planOwnReads(viewOf('b1', resource, { shown, reportOf, suspects: new Map([[suspect, need as never]]) }), state, isSet)
     return step && commandLine(step.command).at(-1)
   }
   const [remote, local] = ['--read-balancing=prefer-remote', '--read-balancing=prefer-local']
@@ -235,6 +236,15 @@ describe('a suspect replica', () => {
     expect([lineOf(undefined, set), lineOf('full', { ...set, suspect: 'a1' })]).toEqual([local, local])
   })
 
+  test('changes nothing for a missing report, or for a suspicion of the other replica that marks cover', () => {
+    const cases = [{ isHeard: false }, { ...set, isHeard: false }, { ...set, suspect: 'a1', need: 'marks' }]
+    expect(cases.map((one) => lineOf('full', one))).toEqual([undefined, undefined, undefined])
+  })
+
+  test('does not read from a third replica that is worse than itself', () => {
+    expect(lineOf('marks', { role: 'Primary', third: { b2: {} }, suspect: 'b2' })).toBeUndefined()
+  })
+
   test("keeps an operator's setting of prefer-remote", () => {
     expect([lineOf('full', { prefersRemote: true }), lineOf(undefined, { prefersRemote: true })]).toEqual([undefined, undefined])
   })
@@ -243,4 +253,9 @@ describe('a suspect replica', () => {
 test('a diskless node stops reading a suspect replica before it is promoted, but not while LINSTOR changes it', () => {
   const commandWith = (b1: End) => planReads(viewOf('a2', volumeWith({ a1: {}, b1 }, { disk: 'Diskless' }), {}), false)?.command.kind
   expect([commandWith({}), commandWith({ ...AWAY, isBeingSetUp: true })]).toEqual(['reads-off', undefined])
+})
+
+test('a diskless Secondary does not return to a suspect replica while the other one is away', () => {
+  const resource = volumeWith({ a1: AWAY, b1: {} }, { disk: 'Diskless' })
+  expect(planReads(viewOf('a2', resource, { shown: shownOf(resource, ['b1']), unread: new Set(['b1']) }), false)).toBeUndefined()
 })

@@ -185,7 +185,7 @@ export function planReads(view: RepairView, isAboutToThaw: boolean): Run | undef
   // A command that meets LINSTOR's removal of the resource can hang.
   if (resource.role !== 'Primary' && resource.connections.some(({ isBeingSetUp }) => isBeingSetUp)) return undefined
   const mayStop = mayStopReading(view)
-  const mayStayOff = resource.suspended.fencing && !isAboutToThaw && expectsReadable(view)
+  const mayStayOff = (resource.suspended.fencing || resource.role !== 'Primary') && !isAboutToThaw && expectsReadable(view)
   for (const connection of resource.connections) {
     const { peer, peerNodeId } = connection
     const target = { resource: resource.name, peer, peerNodeId }
@@ -207,13 +207,17 @@ export function planReads(view: RepairView, isAboutToThaw: boolean): Run | undef
  * @param isSet this agent has set the option. LINSTOR's adjust resets it
  */
 export function planOwnReads(
-  { resource, shown, suspects }: RepairView,
+  { resource, shown, suspects, reportOf }: RepairView,
   state: Need | 'copying' | undefined,
   isSet: boolean,
 ): Run | undefined {
   if (shown?.prefersRemote === undefined || (state === undefined && !isSet)) return undefined
-  const hasBetter = resource.connections.some((one) => !isDisklessPeer(one) && !suspects.has(one.peer))
-  const isWanted = state !== undefined && hasBetter && (isSet || state === 'full' || resource.role === 'Primary')
+  const replicas = resource.connections.filter((one) => !isDisklessPeer(one)).map(({ peer }) => peer)
+  const needsFullCopy = (peer: string): boolean => suspects.get(peer) === 'full'
+  // DRBD reads from all UpToDate peers in turn.
+  const isWorse = state === 'marks' ? replicas.some(needsFullCopy) : replicas.every(needsFullCopy)
+  const hasSoundPeer = replicas.some((peer) => !suspects.has(peer) && reportOf(peer)?.[0]?.isOwnUpToDate === true)
+  const isWanted = state !== undefined && !isWorse && (isSet || (hasSoundPeer && (state === 'full' || resource.role === 'Primary')))
   if (isWanted ? shown.prefersRemote : !isSet) return undefined
   const target = { resource: resource.name, minors: resource.volumes.map(({ minor }) => minor) }
   return isWanted
