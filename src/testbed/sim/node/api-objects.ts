@@ -94,7 +94,9 @@ function pods(world: World): readonly ApiObject[] {
     const tolerations = api.tolerations.get(uid) ?? DEFAULT_TOLERATIONS
     const volumes = claims(disksOf(world, vm).map(({ name }) => name))
     const metadata = { ...named(launcherName(vm), uid), ...owner, ...deletedIf(api.terminating.has(uid)) }
-    return { metadata, spec: { nodeName, tolerations, priority: vm, volumes }, status }
+    // With the readiness gate, each priority is a wave of its own.
+    const priority = Math.floor(vm / (world.options.waveSize ?? 1))
+    return { metadata, spec: { nodeName, tolerations, priority, volumes }, status }
   })
   const others = (array?.volumes ?? []).flatMap((volume) => {
     const nodeName = nodes[volume.node ?? -1]?.name
