@@ -16,6 +16,7 @@ import { changeVersions, VERSION_ROUNDS } from './versions.ts'
 
 /** Set once this program runs in its own namespaces. */
 const IS_ISOLATED = 'ROOMFENCE_TORTURE_ISOLATED'
+const THIS_CHECKOUT = resolve(import.meta.dirname, '../../..')
 const print = (line: string): void => void process.stdout.write(`${timeOfDay(Date.now()).slice(0, 8)} ${line}\n`)
 
 const options = createProgram('test:torture')
@@ -25,9 +26,9 @@ const options = createProgram('test:torture')
   .option('--minutes <number>', 'no round starts after this time', aNumber(0, 1440), 10)
   .option('--first-round <number>', 'start at this round, to repeat a failure', wholeNumber(1, 9_999), 1)
   .addOption(new Option('--faults <kinds...>', 'only these kinds').choices(FAULT_KINDS).default(FAULT_KINDS, 'all'))
-  .option('--agents <checkout>', 'run the agents of another checkout', join(import.meta.dirname, '../../..'))
+  .option('--agents <checkout>', 'run the agents of another checkout', THIS_CHECKOUT)
   .addOption(
-    new Option('--upgrade-from <checkout>', 'upgrade and roll back beside stale replicas').conflicts([
+    new Option('--upgrade-from <checkout>', 'instead of random faults: an upgrade from that version, and a rollback').conflicts([
       'agents',
       'faults',
       'seed',
@@ -117,10 +118,18 @@ async function torture(directory: string): Promise<void> {
   process.exitCode = tally.failures.length > 0 || tally.rounds === 0 ? 1 : 0
 }
 
+function wrongOption(): string | undefined {
+  const { agents, upgradeFrom, firstRound } = options
+  const wrong = [agents, upgradeFrom].find((checkout) => checkout !== undefined && !existsSync(builderOf(checkout)))
+  if (wrong !== undefined) return `${wrong} is not a checkout of roomfence`
+  if (upgradeFrom === undefined) return undefined
+  if (resolve(upgradeFrom) === THIS_CHECKOUT) return '--upgrade-from names this checkout. Name one of the previous version'
+  return firstRound > VERSION_ROUNDS.length ? `--upgrade-from has only the rounds 1 to ${VERSION_ROUNDS.length}` : undefined
+}
+
 /** The namespaces end with this program, and with them every guest. The shell is their first process, and collects the orphans. */
 function isolate(): void {
-  const wrong = [options.agents, options.upgradeFrom].find((checkout) => checkout !== undefined && !existsSync(builderOf(checkout)))
-  const reason = missingForGuests(options.drbd) ?? (wrong === undefined ? undefined : `${wrong} is not a checkout of roomfence`)
+  const reason = missingForGuests(options.drbd) ?? wrongOption()
   if (reason === undefined) {
     const namespaces = ['unshare', '--net', '--pid', '--fork', '--kill-child', '--mount-proc']
     const first = ['sh', '-c', 'mount -t tmpfs none /dev/shm; trap : INT TERM; "$@"; exit', 'sh']

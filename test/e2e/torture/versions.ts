@@ -56,10 +56,11 @@ export async function changeVersions(
   await rollOut(stale, ['b1'])
   await rollOut(atReturn, SURVIVORS)
   await isBack
+  print('  b1 is back')
   const isDoubted = async (): Promise<boolean> =>
     [...(await doubtedVolumes(site)).values()].some((suspects) => stale === 'previous' || suspects.includes('b1'))
   await until('an agent doubts a replica on b1', 60_000, isDoubted, 500)
-  print(`  in doubt: ${[...(await doubtedVolumes(site)).keys()].join(' ')}`)
+  print(`  the agents have noticed it for: ${[...(await doubtedVolumes(site)).keys()].join(' ')}`)
   if (atRepair !== undefined) await rollOut(atRepair, ['b1', ...SURVIVORS])
   return ['node-power', 'short-cut']
 }
