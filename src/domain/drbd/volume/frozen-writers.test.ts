@@ -42,6 +42,14 @@ test('a writer is paused if its freeze and a foreign thaw both fell between two 
   expect(after(undefined, primary({}), justConnected)).toEqual(paused)
 })
 
+test.each(['Attaching', 'Negotiating', 'Inconsistent'] as const)(
+  'a writer whose disk is %s is paused when it loses a replica',
+  (diskState) => {
+    const thawed = { ...primary({}), volumes: lost.volumes.map((volume) => ({ ...volume, diskState })) }
+    expect(after(undefined, thawed, justConnected)).toEqual(paused)
+  },
+)
+
 test('the pause outlasts a deleted connection and options that cannot be read', () => {
   expect(after(paused, { ...primary({}), connections: [] })).toEqual(paused)
   expect(after(paused, primary({}), { shown: undefined })).toEqual(paused)

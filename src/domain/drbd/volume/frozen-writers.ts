@@ -30,12 +30,15 @@ export interface WriterReading {
   readonly mayContinueWithout: (peer: string) => boolean
 }
 
+/** A new disk passes through all three. */
+const INCOMPLETE = ['Attaching', 'Negotiating', 'Inconsistent'] as const
+
 /** The writer's state after one more reading. Undefined if it is not frozen for a replica. */
 export function frozenWriter(before: FrozenWriter | undefined, reading: WriterReading): FrozenWriter | undefined {
   const { resource, shown, memory, mayContinueWithout } = reading
   const { role, suspended, connections } = resource
   const { usermodeHelper = 'disabled' } = reading
-  const isIncomplete = hasDisk(resource, 'Inconsistent') && usermodeHelper.trim() === 'disabled'
+  const isIncomplete = INCOMPLETE.some((state) => hasDisk(resource, state)) && usermodeHelper.trim() === 'disabled'
   if (role !== 'Primary' || !(isIncomplete || staysFrozen(resource, usermodeHelper))) return undefined
   const freezes = (connection: Connection): boolean =>
     connection.connectionState !== 'Connected' &&
