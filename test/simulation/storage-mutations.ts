@@ -92,8 +92,11 @@ export const storageMutations: readonly ScenarioMutation[] = [
     scenario: 'replicas-return-to-a-frozen-writer',
   },
   {
-    name: 'a writer does not notice that it has resumed in the old generation',
-    edits: [edit('domain/drbd/volume/old-generation.ts#nextMirrors', 'before !== undefined &&', 'false &&')],
+    name: 'no agent notices that a writer has resumed in the old generation',
+    edits: [
+      edit('domain/drbd/volume/old-generation.ts#nextMirrors', "resource.role !== 'Primary'", 'true'),
+      edit('domain/drbd/volume/accusations.ts#sighting', 'wasAwaited && isLeftAlone', 'false'),
+    ],
     scenario: 'replica-returns-in-the-same-generation',
   },
   {
