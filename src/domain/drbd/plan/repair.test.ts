@@ -245,6 +245,10 @@ describe('a suspect replica', () => {
     expect(lineOf('marks', { role: 'Primary', third: { b2: {} }, suspect: 'b2' })).toBeUndefined()
   })
 
+  test('reads from the others if the worse third replica is away', () => {
+    expect(lineOf('marks', { role: 'Primary', third: { b2: AWAY }, suspect: 'b2' })).toBe(remote)
+  })
+
   test("keeps an operator's setting of prefer-remote", () => {
     expect([lineOf('full', { prefersRemote: true }), lineOf(undefined, { prefersRemote: true })]).toEqual([undefined, undefined])
   })

@@ -215,7 +215,10 @@ export function planOwnReads(
   const replicas = resource.connections.filter((one) => !isDisklessPeer(one)).map(({ peer }) => peer)
   const needsFullCopy = (peer: string): boolean => suspects.get(peer) === 'full'
   // DRBD reads from all UpToDate peers in turn.
-  const isWorse = state === 'marks' ? replicas.some(needsFullCopy) : replicas.every(needsFullCopy)
+  const isWorse =
+    state === 'marks'
+      ? resource.connections.some((one) => isConnectedUpToDate(one) && needsFullCopy(one.peer))
+      : replicas.every(needsFullCopy)
   const hasSoundPeer = replicas.some((peer) => !suspects.has(peer) && reportOf(peer)?.[0]?.isOwnUpToDate === true)
   const isWanted = state !== undefined && !isWorse && (isSet || (hasSoundPeer && (state === 'full' || resource.role === 'Primary')))
   if (isWanted ? shown.prefersRemote : !isSet) return undefined
