@@ -42,7 +42,7 @@ test('a writer is paused if its freeze and a foreign thaw both fell between two 
   expect(after(undefined, primary({}), justConnected)).toEqual(paused)
 })
 
-test.each(['Attaching', 'Negotiating', 'Inconsistent'] as const)(
+test.each(['Failed', 'Diskless', 'Attaching', 'Negotiating', 'Inconsistent', 'Outdated'] as const)(
   'a writer whose disk is %s is paused when it loses a replica',
   (diskState) => {
     const thawed = { ...primary({}), volumes: lost.volumes.map((volume) => ({ ...volume, diskState })) }

@@ -5,8 +5,8 @@
  * acknowledge writes alone, while the other room relies on its being frozen. So the agent pauses the volume's pods from the moment when
  * both suspensions meet, and after any thaw that it did not cause.
  *
- * DRBD itself thaws a Primary that is the target of a resync. Its pods are paused as soon as it loses a replica. If that was
- * its last source, DRBD later acknowledges its pending writes without sending them, and the resync overwrites them. So its pods are killed.
+ * DRBD itself thaws a Primary whose own disk is failed, new or behind. Its pods are paused as soon as it loses a replica. If a resync target
+ * loses its last source, DRBD later acknowledges its pending writes without sending them, and the resync overwrites them. So its pods are killed.
  */
 import { isFreezing, staysFrozen } from './freeze-mode.ts'
 import type { ReplicaMemory } from './memory.ts'
@@ -30,16 +30,13 @@ export interface WriterReading {
   readonly mayContinueWithout: (peer: string) => boolean
 }
 
-/** A new disk passes through all three. */
-const INCOMPLETE = ['Attaching', 'Negotiating', 'Inconsistent'] as const
-
 /** The writer's state after one more reading. Undefined if it is not frozen for a replica. */
 export function frozenWriter(before: FrozenWriter | undefined, reading: WriterReading): FrozenWriter | undefined {
   const { resource, shown, memory, mayContinueWithout } = reading
   const { role, suspended, connections } = resource
   const { usermodeHelper = 'disabled' } = reading
-  const isIncomplete = INCOMPLETE.some((state) => hasDisk(resource, state)) && usermodeHelper.trim() === 'disabled'
-  if (role !== 'Primary' || !(isIncomplete || staysFrozen(resource, usermodeHelper))) return undefined
+  if (role !== 'Primary' || usermodeHelper.trim() !== 'disabled' || hasDisk(resource, 'Consistent')) return undefined
+  const isIncomplete = !staysFrozen(resource, usermodeHelper)
   const freezes = (connection: Connection): boolean =>
     connection.connectionState !== 'Connected' &&
     !isDisklessPeer(connection) &&
