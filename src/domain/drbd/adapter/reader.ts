@@ -25,6 +25,10 @@ export class JsonReader {
     return Object.hasOwn(this.#fields, key)
   }
 
+  hasObject(key: string): boolean {
+    return this.#fields[key] instanceof Object
+  }
+
   is(key: string, text: string): boolean {
     return this.#fields[key] === text
   }

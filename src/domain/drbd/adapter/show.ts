@@ -95,10 +95,9 @@ function readConnection(json: JsonReader): ShownConnection {
   }
 }
 
+/** Without options, `disk` is a text, such as `none`. */
 const disksWith = (option: string, volumes: readonly JsonReader[]): readonly JsonReader[] =>
-  volumes.flatMap((volume) =>
-    volume.has('disk') && !volume.is('disk', 'none') && volume.object('disk').has(option) ? volume.object('disk') : [],
-  )
+  volumes.flatMap((volume) => (volume.hasObject('disk') && volume.object('disk').has(option) ? volume.object('disk') : []))
 
 function readBalancing(volumes: readonly JsonReader[]): Pick<ShownResource, 'prefersRemote'> {
   const disks = disksWith('read-balancing', volumes)
