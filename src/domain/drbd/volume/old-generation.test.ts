@@ -92,3 +92,14 @@ test('a replica that caught up during the freeze is left out if it is one of thr
   }
   expect([after({ a1: {}, b2: {} }, true), after({ a1: {} }, false), after({ a1: {} }, true)]).toEqual([['b1'], ['b1'], []])
 })
+
+test('the only replica on which a writer resumes is left out only if the former one may have been connected in between', () => {
+  const writer = (ends) => volumeWith(ends, { role: 'Primary', disk: 'Diskless' })
+  const isLeftOut = (lossesAtConnect, lastWriting) => {
+    const resumed = writer({ a1: AWAY, b1: {} })
+    Object.assign(resumed.connections[0], { lossesAtConnect })
+    const reading = repairReading('a2', resumed, { said: { b1: { peer: 'a1', isConnected: false } } })
+    return nextMirrors({ peers: ['a1'], hasLostAll: true }, reading, lastWriting).leftOut.includes('b1')
+  }
+  expect([isLeftOut(undefined, writer(onlyA1)), isLeftOut(3, writer(onlyA1)), isLeftOut(undefined, undefined)]).toEqual([false, true, true])
+})

@@ -66,8 +66,11 @@ export function nextMirrors(
   const isApart = (peer: string): boolean => reportOf(peer)?.ends.every((end) => !wasMirror(end.peer) || !end.isConnected) === true
   // The hold parts three replicas, and a report may be older than that.
   const mayHaveParted = resource.connections.filter((one) => !isDisklessPeer(one)).length > 2
-  // Without any former replica, only the late ones can have acknowledged those writes.
-  const late = peers.some(wasMirror) ? peers.filter((peer) => !wasMirror(peer) && (mayHaveParted || isApart(peer))) : []
+  const hasStayedAway = (peer: string): boolean =>
+    lastWriting !== undefined && connectionTo(resource, peer)?.lossesAtConnect === connectionTo(lastWriting, peer)?.lossesAtConnect
+  // Then no other replica can have acknowledged those writes.
+  const isOnlyOne = peers.length === 1 && before?.peers.every(hasStayedAway) === true
+  const late = isOnlyOne ? [] : peers.filter((peer) => !wasMirror(peer) && (mayHaveParted || isApart(peer)))
   return { mirrors: { peers, hasLostAll: false, resumedAtMs }, leftOut: hasLostAll || hasRegainedOne ? [...absent, ...late] : [] }
 }
 
