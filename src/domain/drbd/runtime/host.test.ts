@@ -76,7 +76,6 @@ describe.runIf(mayUnshare)('in a pod network', () => {
     // After a reboot the rules are back before DRBD shows anything, and stay until its status has their connections.
     await until(() => expect(existsSync(join(folder, 'drbd-blocked.json'))).toBe(true))
     inside('nft', 'flush', 'ruleset')
-    Object.assign(fenced.state.process, { bootedAtMs: 0 })
     const host = start()
     await until(() => expect(passing()).toEqual(['10,1,7001', '10,2,7000']))
     const other = JSON.parse(JSON.stringify(snapshot.shown).replaceAll('"port":7000', '"port":7001'))
@@ -84,6 +83,11 @@ describe.runIf(mayUnshare)('in a pod network', () => {
       review(host, { ...snapshot, shown: [...other, ...snapshot.shown.map((one) => ({ ...one, name: 'coming-up' }))] }, fenced)
       expect(passing()).toEqual(['10,2,7000'])
     })
+
+    // LINSTOR deletes the connection on port 7001, and may create it again.
+    review(host, snapshot, fenced)
+    await until(() => expect(readFileSync(join(folder, 'drbd-blocked.json'), 'utf8')).toMatch(/7000.*7001/))
+    expect(passing()).toEqual(['10,2,7000'])
 
     await until(() => {
       review(host, snapshot, planFactsOf(first, keptAfter(resource)))
