@@ -28,13 +28,17 @@ export class Launcher {
   /** The most recently used one is last. */
   #idle: Shell[] = []
   #turn: Promise<void> = Promise.resolve()
+  /** How many programs wait for their turn. */
+  #waiting = 0
   #isStopped = false
   readonly #trim = setTimeout(() => this.#keep(MAX_IDLE_SHELLS), IDLE_MS).unref()
 
   /** Programs start in the order of the calls. @throws ProgramError if the program did not exit by itself. */
   async run(program: string, parameters: readonly string[], limits: LaunchLimits): Promise<Launched> {
     // A new shell blocks this process. With one start in each turn of the event loop, heartbeats are sent in between.
-    await (this.#turn = this.#turn.then(() => setImmediate()))
+    const mayStartNow = this.#waiting++ === 0 && this.#idle.some(({ isAlive }) => isAlive)
+    if (!mayStartNow) await (this.#turn = this.#turn.then(() => setImmediate()))
+    this.#waiting--
     this.#idle = this.#idle.filter(({ isAlive }) => isAlive)
     const shell = this.#idle.pop() ?? new Shell()
     try {

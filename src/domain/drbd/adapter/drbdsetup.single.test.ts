@@ -1,5 +1,5 @@
 /** The adapter on a node with many volumes, where a change costs only a reading of its own resource. */
-import { mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { appendFileSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
@@ -40,6 +40,23 @@ test('an event rereads only its resource, and does not refresh the age of the ot
   expect(named(after.resources, name)?.connections).toMatchObject([{ connectionState: 'Connecting', losses: 1 }])
   expect([readAtMsOf(after, name), readAtMsOf(after, other), after.readAtMs, after.shownAtMs]).toEqual([700, 0, 0, 0])
   expect(named(after.resources, other)).toBe(named(before.resources, other))
+})
+
+test('the objects that an adjust creates are left to the next poll', async () => {
+  vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] })
+  onTestFinished(() => void vi.useRealTimers())
+  const { folder, drbd, calls, name, other } = await start()
+  const readings = () => calls().flatMap((call) => /^status (\S+)/.exec(call)?.[1] ?? [])
+  const events = [
+    'create resource name:new role:Secondary suspended:no',
+    `create connection name:${name} peer-node-id:2 conn-name:a2 connection:StandAlone role:Unknown`,
+    `change resource name:${other} role:Primary`,
+  ]
+  appendFileSync(join(folder, 'events'), `${events.join('\n')}\n`)
+  await until(() => expect((drbd.snapshot() as KnownDrbd).rereadAtMs?.has(other)).toBe(true))
+  expect(readings()).toEqual([other])
+  vi.advanceTimersByTime(600_000)
+  await until(() => expect(readings()).toEqual([other, '--json']))
 })
 
 test('a command that changes an option is answered with the new option', async () => {

@@ -82,7 +82,7 @@ export interface Drbd {
 export const maxSingleReadings = (resources: number): number => Math.min(32, resources / 8)
 
 /** The same for the options alone, after a complete reading of the state. */
-const maxSingleShows = (resources: number): number => Math.min(32, resources / 32)
+const maxSingleShows = (resources: number): number => Math.min(32, Math.round(resources / 32))
 
 /** events2 does not announce what these commands change. The reconnect after `get-gi` must not meet a migration that was just prepared. */
 const NEEDS_OPTIONS: ReadonlySet<DrbdCommand['kind']> = new Set([
@@ -178,7 +178,8 @@ export class LocalDrbd implements Drbd {
   #poll(): void {
     // Otherwise slow readings would follow each other without a pause.
     if (this.#reading?.isAll) return
-    const isSilent = !this.#reading && this.#follower.isCurrent
+    const isSilent = !this.#reading && this.#follower.isCurrent && !this.#follower.hasUnreadChange
+    this.#follower.hasUnreadChange = false
     const confirmed = isSilent ? confirmedAt(this.#nowMs(), this.#current, this.#configuration.readEveryMs) : undefined
     if (confirmed) this.#current = confirmed
     else void this.refresh()

@@ -4,11 +4,11 @@
  */
 import { isIP, isIPv6 } from 'node:net'
 import { readSmallFile, replaceContent } from '../../../lib/disk/files.ts'
-import { type ProgramLimits, runProgram } from '../../../lib/exec.ts'
+import { Launcher, type LaunchLimits } from '../../../lib/launcher.ts'
 import type { Endpoint, Path } from './show.ts'
 
 const TABLE = 'inet roomfence_drbd'
-const LIMITS: ProgramLimits = { timeoutMs: 5_000, outputLimitBytes: 4 * 1024 * 1024 }
+const LIMITS: LaunchLimits = { timeoutMs: 5_000, outputLimitBytes: 4 * 1024 * 1024 }
 /** Another program may flush the ruleset, and a failure may be temporary. */
 const APPLY_RETRY_MS = 10_000
 
@@ -45,9 +45,9 @@ function readPaths(file: string): readonly Path[] {
   }
 }
 
-async function runNft(program: string, commands: readonly string[]): Promise<string | undefined> {
+async function runNft(launcher: Launcher, program: string, commands: readonly string[]): Promise<string | undefined> {
   try {
-    const { exitCode, stderr } = await runProgram(program, commands, LIMITS)
+    const { exitCode, stderr } = await launcher.run(program, commands, LIMITS)
     return exitCode === 0 ? undefined : `${program} exited with ${exitCode}: ${stderr.split('\n')[0]}`
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException
@@ -61,6 +61,7 @@ export class Firewall {
   /** Why the last attempt failed. */
   problem: string | undefined
   readonly #program: string
+  readonly #launcher = new Launcher()
   readonly #file: string | undefined
   #saved: string
   #saving = Promise.resolve()
@@ -92,7 +93,7 @@ export class Firewall {
 
   async #apply(commands: readonly string[]): Promise<void> {
     this.#isRunning = true
-    this.problem = await runNft(this.#program, commands)
+    this.problem = await runNft(this.#launcher, this.#program, commands)
     this.#isRunning = false
     this.#waiting?.()
   }

@@ -16,6 +16,8 @@ export class EventFollower {
   readonly signals = new SignalDetector()
   /** events2 runs, and has announced the whole state. */
   isCurrent = false
+  /** A change was left to the next poll, which resets this. */
+  hasUnreadChange = false
   readonly #program: string
   readonly #onChange: OnChange
   #restartInMs = MIN_RESTART_MS
@@ -67,9 +69,11 @@ export class EventFollower {
     if (!detector.isComplete || changed.length === 0) return
     this.isCurrent = true
     this.#restartInMs = MIN_RESTART_MS
+    // A new object is detached or StandAlone until its next event. A reading for each step of an adjust would take the CPU from LINSTOR.
+    const names = changed.filter(({ verb }) => verb !== 'create').map(({ fields }) => fields.get('name'))
+    this.hasUnreadChange ||= names.length < changed.length
     // The end of the initial dump and a notice of skipped events name no resource.
-    const names = changed.map(({ fields }) => fields.get('name'))
-    this.#onChange(names.every((name) => name !== undefined) ? names : 'all')
+    if (names.length > 0) this.#onChange(names.every((name) => name !== undefined) ? names : 'all')
   }
 
   /** events2 dies silently if it is not read fast enough, so any exit means that the state is unknown. */
