@@ -22,5 +22,8 @@ test('a lasting lack of freeze mode is logged once for all volumes with the same
   for (const nowMs of [9_000, 19_000, 20_000]) log([judged('pvc-1', helper), judged('pvc-2', helper)], nowMs)
   expect(lines).toEqual([`freeze mode is off for 2 volumes: ${helper}`])
   log([judged('pvc-1'), judged('pvc-2')], 21_000)
+  // A takeover unlocks a volume, and LINSTOR's adjust locks it again.
+  log([judged('pvc-1')], 22_000)
+  log([judged('pvc-1'), judged('pvc-2')], 23_000)
   expect(lines).toEqual([`freeze mode is off for 2 volumes: ${helper}`, 'freeze mode is on for 2 volumes'])
 })

@@ -6,7 +6,7 @@ import type { FreezeJudgement } from '../volume/freeze-mode.ts'
 const SETTLE_MS = 10_000
 
 export class ProtectionLog {
-  #logged = ''
+  #logged = { text: '', isAllOn: false }
   #seen = { text: '', sinceMs: 0 }
 
   /** Logs changed reasons once they have settled, grouped by the resources that share them. */
@@ -18,9 +18,11 @@ export class ProtectionLog {
     )
     const text = [...byReasons].map(([reasons, ones]) => `${reasons}: ${ones.map(({ resource }) => resource).join(' ')}`).join('\n')
     if (text !== this.#seen.text) this.#seen = { text, sinceMs: nowMs }
-    const hasWarning = [...byReasons.keys()].some((reasons) => reasons !== '')
-    if (text === this.#logged || (hasWarning && nowMs - this.#seen.sinceMs < SETTLE_MS)) return
-    this.#logged = text
+    const isAllOn = [...byReasons.keys()].every((reasons) => reasons === '')
+    // The first good news does not wait. In a failover, the number then changes with each command.
+    const isDue = (isAllOn && !this.#logged.isAllOn) || nowMs - this.#seen.sinceMs >= SETTLE_MS
+    if (text === this.#logged.text || !isDue) return
+    this.#logged = { text, isAllOn }
     for (const [reasons, ones] of byReasons) {
       const resources = ones.map(({ resource }) => resource)
       if (reasons === '') log.info({ resources }, `freeze mode is on for ${resources.length} volumes`)
