@@ -89,6 +89,11 @@ describe.runIf(mayUnshare)('in a pod network', () => {
     await until(() => expect(readFileSync(join(folder, 'drbd-blocked.json'), 'utf8')).toMatch(/7000.*7001/))
     expect(passing()).toEqual(['10,2,7000'])
 
+    // b1 returns while b2 is fenced, and LINSTOR pairs the two ports anew.
+    for (const { paths } of other[0].connections) paths[0].local.port = 7000
+    review(host, { ...snapshot, shown: other }, planFactsOf(fencing(first, 'b2'), keptAfter(resource)))
+    await until(() => expect(passing()).toHaveLength(4))
+
     await until(() => {
       review(host, snapshot, planFactsOf(first, keptAfter(resource)))
       expect(inside('nft', 'list', 'ruleset')).toBe('')
