@@ -52,8 +52,9 @@ interface Content {
  */
 export function readOn(volume: Mesh, node: number, isOrdered: boolean, isFenced: (node: number) => boolean): Content {
   const side = meshSideOn(volume, node)
-  const remote = side?.prefersRemote === true ? linkedPeers(volume, side).find(({ disk }) => disk === 'UpToDate') : undefined
-  const feed = remote ?? (side && feedOf(volume, side))
+  // DRBD reads these in turn, so the worst one counts.
+  const remotes = side?.prefersRemote === true ? linkedPeers(volume, side).filter(({ disk }) => disk === 'UpToDate') : []
+  const feed = remotes.find(({ head }) => !contains(head, volume.binding)) ?? remotes[0] ?? (side && feedOf(volume, side))
   // A diskless node reads from any connected replica. A failover has checked that against the fenced ones.
   const isAwaited = ({ head, node: other, isUp }: Mesh['sides'][number]): boolean =>
     !contains(feed?.head, head) &&
