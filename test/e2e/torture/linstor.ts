@@ -31,7 +31,10 @@ interface Resource {
   suspensions: number
 }
 
-/** The settings of "Without Piraeus" in docs/integrations/linstor.md. */
+/**
+ * The settings of "Without Piraeus" in docs/integrations/linstor.md, except `tcp-cork`. With that, DRBD's sender can spin on a closed socket
+ * until another thread runs, which is never on a guest's single CPU.
+ */
 function resourceFile(volume: Volume, { diskless, allowsTwoPrimaries }: Resource, here: NodeName): string {
   const nodes = NODES.filter((node) => volume.replicas.includes(node) || diskless.has(node))
   const hostOf = (node: NodeName): string => `host ${node} address ${addressOf(node)}:${6000 + volume.minor};`
@@ -45,14 +48,14 @@ function resourceFile(volume: Volume, { diskless, allowsTwoPrimaries }: Resource
   return `resource ${volume.name} {
     options { quorum off; on-no-data-accessible suspend-io; on-suspended-primary-outdated disconnect; }
     net { fencing resource-and-stonith; rr-conflict retry-connect; verify-alg crc32c; allow-two-primaries ${allowsTwoPrimaries ? 'yes' : 'no'};
-      ping-int ${Math.ceil(stretched(1))}; ping-timeout ${Math.ceil(stretched(5))}; }
+      tcp-cork no; ping-int ${Math.ceil(stretched(1))}; ping-timeout ${Math.ceil(stretched(5))}; }
     disk { resync-without-replication no; c-plan-ahead 0; resync-rate ${rate}; c-max-rate ${rate}; }
     ${hosts.join('\n')}
     ${peers.map((peer) => `connection { ${hostOf(here)} ${hostOf(peer)} }`).join('\n')}
   }`
 }
 
-export const migratingVms = (store: Store): ReadonlySet<string> =>
+const migratingVms = (store: Store): ReadonlySet<string> =>
   new Set(
     readAll(store, 'virtualmachineinstancemigrations')
       .filter(({ status }) => status?.phase !== 'Failed' && status?.phase !== 'Succeeded')
@@ -106,6 +109,10 @@ export class Linstor {
   /** The nodes that must have this volume now. */
   nodesOf(volume: Volume): readonly NodeName[] {
     return [...volume.replicas, ...this.#resourceOf(volume).diskless]
+  }
+
+  isMigrating(vm: string): boolean {
+    return migratingVms(this.#store).has(vm)
   }
 
   /** Resolves when a new attachment would be complete. */
@@ -219,9 +226,11 @@ export class Linstor {
       adjusted.set(volume, '')
       const script = `echo '${file}' >/run/${name}.res; exec drbdadm -c /run/${name}.res adjust ${name}`
       await step('adjust', script, () => adjusted.set(volume, file))
-    } else if (suspensions > 0 && !suspended.has(volume))
-      await step('suspend-io', `drbdsetup suspend-io ${minor}`, () => suspended.add(volume))
-    else if (suspensions === 0 && suspended.has(volume))
+    } else if (suspensions > 0 && !suspended.has(volume)) {
+      // It takes effect even if it times out behind a frozen write. LINSTOR sees that in DRBD's state.
+      suspended.add(volume)
+      await step('suspend-io', `drbdsetup suspend-io ${minor}`, () => undefined)
+    } else if (suspensions === 0 && suspended.has(volume))
       await step('resume-io', `drbdsetup resume-io ${minor}`, () => suspended.delete(volume))
   }
 

@@ -10,8 +10,7 @@ import { amend, readAll } from '../../../src/testbed/stand-ins/cluster/objects.t
 import { stretched } from '../../support/timing.ts'
 import { run } from '../pod/image/run.ts'
 import { missingWrites } from './judge.ts'
-import type { NodeName, Volume } from './layout.ts'
-import { migratingVms } from './linstor.ts'
+import { AS_TARGET, type NodeName, type Volume } from './layout.ts'
 import { agentOf, type Site } from './site.ts'
 
 const RESTART_MS = 10_000
@@ -34,11 +33,11 @@ export function isComplete({ guests, history }: Site, volume: Volume, node: Node
 }
 
 /** @returns false if the VM does not run, or is migrating already */
-export function migrate({ store }: Site, vmiName: string): boolean {
+export function migrate({ store, linstor }: Site, vmiName: string): boolean {
   const isRunning = readAll(store, 'virtualmachineinstances').some(
     ({ metadata, status }) => metadata.name === vmiName && status?.phase === 'Running',
   )
-  if (!isRunning || migratingVms(store).has(vmiName)) return false
+  if (!isRunning || linstor.isMigrating(vmiName)) return false
   const metadata = { generateName: `${vmiName}-`, namespace: DEMO_NAMESPACE }
   store.create('virtualmachineinstancemigrations', { metadata, spec: { vmiName } })
   return true
@@ -63,16 +62,26 @@ export function unfence({ store }: Site, name: string): void {
   amend(store, 'nodes', { name }, ({ metadata }) => void (metadata.annotations = { ...metadata.annotations, [UNFENCE_ANNOTATION]: 'true' }))
 }
 
+async function kill({ history }: Site, vm: string): Promise<void> {
+  for (const pid of new Set(history.of(vm).map(({ instance }) => Number(instance.split('/')[1])))) {
+    // A power loss ends a VM without a record.
+    if ((await readFile(`/proc/${pid}/cmdline`, 'utf8').catch(() => '')).includes(`"${vm}"`)) process.kill(pid, 'SIGKILL')
+  }
+}
+
+/** Follows "A frozen migration" in docs/drbd-repairs.md. */
+export async function endMigration(site: Site, { name }: Volume): Promise<void> {
+  site.note(`ending the target of the migration of ${name}`)
+  await kill(site, `${name}${AS_TARGET}`)
+}
+
 /**
  * Kills a VM that does not write, because the demotion of its volume would acknowledge its frozen writes. After a migration, the other
  * node can be a frozen Primary too.
  */
 export async function restartVm(site: Site, volume: Volume): Promise<void> {
-  const { guests, history, linstor, store, signal } = site
-  for (const pid of new Set(history.of(volume.name).map(({ instance }) => Number(instance.split('/')[1])))) {
-    // A power loss ends a VM without a record.
-    if ((await readFile(`/proc/${pid}/cmdline`, 'utf8').catch(() => '')).includes(`"${volume.name}"`)) process.kill(pid, 'SIGKILL')
-  }
+  const { guests, linstor, store, signal } = site
+  await kill(site, volume.name)
   const demote = async (node: NodeName) => guests.shell(node, `drbdsetup secondary --force ${volume.name}`, signal).catch(() => undefined)
   await Promise.all(linstor.nodesOf(volume).map(demote))
   store.remove('virtualmachineinstances', DEMO_NAMESPACE, volume.name)

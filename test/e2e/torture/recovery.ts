@@ -7,7 +7,7 @@ import { monotonicMs } from '../../../src/testbed/stand-ins/storage/replica.ts'
 import { stretched } from '../../support/timing.ts'
 import { judgeDisks, judgeHistory, lostWrites, type Violation } from './judge.ts'
 import { type NodeName, NODES, type Volume, VOLUMES, wakeFileOf } from './layout.ts'
-import { doubtedVolumes, reconnect, restartVm, settleDoubt, unfence } from './operator.ts'
+import { doubtedVolumes, endMigration, reconnect, restartVm, settleDoubt, unfence } from './operator.ts'
 import { HISTORY_FILE, type Site } from './site.ts'
 
 /** Counted from the last repair, or from the last start or end of a resync. */
@@ -17,7 +17,7 @@ const LIMIT_MS = 600_000
 const LOOK_MS = 2_000
 /** Resyncs become fast this long after the last repair, and again after each such time, because an adjust undoes that. */
 const SPEED_UP_MS = 10_000
-/** The time that the operator gives `use-replica`. */
+/** The time that the operator gives `use-replica`, or the end of a migration. */
 const CHOICE_MS = 15_000
 /** A writer runs if a write was acknowledged within this time. */
 const RUNNING_MS = 3_000
@@ -140,6 +140,11 @@ async function intervene(site: Site, { volume: name, kind }: Failure): Promise<v
   const volume = VOLUMES.find((one) => one.name === name)
   if (volume === undefined) return unfence(site, name)
   if (kind === 'lasting alarm') return settleDoubt(site, volume)
+  if (site.linstor.isMigrating(name)) {
+    await endMigration(site, volume)
+    await sleep(stretched(CHOICE_MS), undefined, { signal: site.signal })
+    if (isWriting(site, volume) && !(await drbdProblems(site)).has(volume)) return undefined
+  }
   if (!isWriting(site, volume)) await restartVm(site, volume)
   return reconnect(site, volume, isWriting(site, volume))
 }

@@ -1,6 +1,7 @@
 /** The demo's cluster on the guests' DRBD, with the torture test's writers as its VMs. */
 import { appendFileSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { parse, stringify } from 'yaml'
 import { defaultTimings } from '../../../src/consensus/protocol/timings.ts'
 import type { Endings } from '../../../src/testbed/demo/run/endings.ts'
@@ -46,6 +47,7 @@ const NODE_FLAGS = ['--optimize-for-size', '--v8-pool-size=1', '--no-concurrent-
 const WATCHDOG_SECONDS = 15
 /** Of a pod that is stopped. */
 const GRACE_MS = 30_000
+const LOOK_MS = 100
 const WRITE_EVERY_MS = 600
 /** In the stand-ins' time, which runs five times as fast. */
 const MIGRATION_MS = 25_000
@@ -74,14 +76,16 @@ function configure(options: SetupOptions, node: string): void {
 
 /**
  * A pod starts when LINSTOR has attached its volume. A migration's target opens the device, so that there are two Primaries. Its source
- * completes its requests before the handover, as QEMU does.
+ * completes its requests before the handover, as QEMU does, however long they hang.
  */
 function withVolumes(node: DemoNode, linstor: () => Linstor): DemoNode {
   const groups = new Map<string, number>()
+  const vms = new Map<string, string | undefined>()
   node.onEvent((event) => event.type === 'podRunning' && groups.set(event.uid, event.pgid))
   const stopPod = async (uid: string): Promise<void> => {
     const group = groups.get(uid)
     if (group !== undefined && node.runningPods().has(uid)) killGroup(group, DRAIN_SIGNAL)
+    while (node.runningPods().has(uid) && linstor().isMigrating(vms.get(uid) ?? '')) await sleep(LOOK_MS)
     await until('the pod has ended', GRACE_MS, () => !node.runningPods().has(uid)).catch(() => undefined)
     await node.stopPod(uid)
   }
@@ -90,6 +94,7 @@ function withVolumes(node: DemoNode, linstor: () => Linstor): DemoNode {
     const { bootId } = node
     await linstor().untilAttached(volumeNamed(name), node.name)
     if (node.bootId !== bootId) throw new Error(`${node.name} has rebooted`)
+    vms.set(pod.uid, pod.vm?.name)
     await node.startPod({ ...pod, vm: pod.vm ?? { name: `${name}${AS_TARGET}`, vmiUid: '' } })
   }
   return Object.create(node, { startPod: { value: startPod }, stopPod: { value: stopPod } }) as DemoNode

@@ -112,6 +112,9 @@ async function torture(directory: string): Promise<void> {
   const tally: Tally = { rounds: 0, faults: [], failures: [], interventions: [], stallsMs: [], resyncsInKib: [] }
   try {
     while (hasTime()) await runSite({ directory, image, agent: previous ?? agent, plan, tally, interrupted })
+  } catch (error) {
+    // Ctrl-C also ends the programs that a starting site waits for.
+    if (untilMs > 0) throw error
   } finally {
     for (const line of summaryOf(tally)) print(line)
   }
