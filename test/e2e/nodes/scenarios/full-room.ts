@@ -19,13 +19,15 @@ const IMPORTANT = NAMES.filter((_, index) => index % 4 === 2)
 const SLOW_MS = 300_000
 
 /** The volumes stay, so that the scenario can be repeated. LINSTOR times out if it must create all of them at once. */
-async function createHolders({ cluster, print }: Lab): Promise<void> {
+async function createHolders({ cluster, print }: Lab, hasPriorities: boolean): Promise<void> {
   for (const [index, name] of NAMES.entries()) {
-    if ((await cluster.kubectl('get', 'statefulset', name, '--ignore-not-found')) !== '') continue
-    print(`  creating volume ${index + 1} of ${NAMES.length}`)
-    const volume = { resource_definition_name: `pvc-${name}`, volume_sizes: [4_096] }
-    await linstor(`resource-groups/group-${VMS[index % VMS.length]}/spawn`, volume)
-    await createHolderSet(cluster.client, name, [name], IMPORTANT.includes(name) ? 100 : 0)
+    const isNew = (await cluster.kubectl('delete', 'statefulset', name, '--ignore-not-found')) === ''
+    if (isNew) {
+      print(`  creating volume ${index + 1} of ${NAMES.length}`)
+      const volume = { resource_definition_name: `pvc-${name}`, volume_sizes: [4_096] }
+      await linstor(`resource-groups/group-${VMS[index % VMS.length]}/spawn`, volume)
+    }
+    await createHolderSet(cluster.client, name, [name], hasPriorities && IMPORTANT.includes(name) ? 100 : 0)
   }
 }
 
@@ -97,7 +99,7 @@ async function loseRoom(
   const places = IMPORTANT.map((name) => [...attachedMs.keys()].indexOf(name) + 1).toSorted((one, other) => one - other)
   const result = [
     `the volumes are attached from ${inSeconds(Math.min(...times))} to ${inSeconds(Math.max(...times))}`,
-    `those of the highest priority are numbers ${places.join(', ')}`,
+    `the five important ones are numbers ${places.join(', ')}`,
     `the last unlock is at ${inSeconds(Math.max(...(await releaseTimesMs(lab, target, lostAt))))}`,
     `all pods run at ${inSeconds(runningMs)}`,
     ...shares,
@@ -106,11 +108,11 @@ async function loseRoom(
 }
 
 /** The two guests run on b2 and only stall. */
-const fullRoom = (name: string, hasRemoteAccess: boolean): NodeScenario => ({
+const fullRoom = (name: string, { hasRemoteAccess = true, hasPriorities = true } = {}): NodeScenario => ({
   name,
   run: async (lab) => {
     await ensureFreezeMode(lab)
-    await createHolders(lab)
+    await createHolders(lab, hasPriorities)
     await createClaims(lab, hasRemoteAccess)
     await prepareDrbdOn(lab, 'b2', true)
     await onlyOn(lab, 'a1', () => scale(lab, 1).then(() => untilRunningOn(lab, 'a1')))
@@ -120,9 +122,13 @@ const fullRoom = (name: string, hasRemoteAccess: boolean): NodeScenario => ({
     lab.print(`  ${result}`)
     const unfenced = await unfenceAll(lab, [lab.machine('a1')], SLOW_MS)
     await stop(lab)
-    assert.ok(Math.max(...places) <= IMPORTANT.length + 2, result)
+    if (hasPriorities) assert.ok(Math.max(...places) <= IMPORTANT.length + 2, result)
     return `${result}; ${unfenced}`
   },
 })
 
-export const FULL_ROOM_SCENARIOS = [fullRoom('drbd-diskless-attach', true), fullRoom('drbd-attach-beside-replica', false)]
+export const FULL_ROOM_SCENARIOS = [
+  fullRoom('drbd-diskless-attach'),
+  fullRoom('drbd-attach-without-priorities', { hasPriorities: false }),
+  fullRoom('drbd-attach-beside-replica', { hasRemoteAccess: false }),
+]
