@@ -34,7 +34,7 @@ test('each state of a room has a row', () => {
 })
 
 test("its times are the README's figures", () => {
-  const times = /\*\*2\. Wait\*\*[^]+?\n\n/.exec(textOf('docs/emergency.md'))?.[0].match(/\d+ s\b/g) ?? []
+  const times = /\*\*2\. Wait\*\*[^]+?\n\n/.exec(textOf('docs/emergency.md'))?.[0].match(/(?:\d+ to )?\d+ s\b/g) ?? []
   expect(times).toHaveLength(3)
   for (const time of times) expect(textOf('README.md')).toMatch(new RegExp(`\\*\\*(?:About )?${time}\\b`))
 })

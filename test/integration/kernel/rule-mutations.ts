@@ -140,7 +140,7 @@ export const ruleMutations = [
   ...caughtBy('src/app/agent/queries/status.test', 'report/room-loss/assess.ts', { 'lacksCurrentDisk ||': '' }),
   ...caughtBy(NEXT_STEP, 'domain/drbd/runtime/volume.ts#Volume', { 'suspended.fencing ||': '' }),
   ...caughtBy('src/domain/drbd/runtime/host.test', 'domain/drbd/adapter/firewall.ts#Firewall', { 'this.restored.length > 0': 'false' }),
-  ...caughtBy('src/domain/drbd/runtime/host.test', 'domain/drbd/runtime/host.ts#DrbdHost', { ', ...this.#notUp': '' }),
+  ...caughtBy('src/domain/drbd/runtime/host.test', 'domain/drbd/runtime/host.ts#DrbdHost', { ', ...absent': '' }),
   ...caughtBy('src/consensus/protocol/proposer', 'consensus/protocol/proposer.ts#advancePrepare', {
     'askAgain(state, out, now, attempt, nowMs)': 'undefined',
   }),
