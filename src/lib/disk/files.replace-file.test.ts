@@ -1,11 +1,12 @@
-import { mkdtemp, readdir, readFile, writeFile } from 'node:fs/promises'
+import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test } from 'vitest'
 import { type Disk, realDisk, replaceFile } from './files.ts'
 
 test('the content is synced before the rename, and the rename before the call returns', async () => {
   const directory = await mkdtemp(join(tmpdir(), 'roomfence-replace-'))
+  onTestFinished(() => rm(directory, { recursive: true }))
   const file = join(directory, 'settings')
   const done: string[] = []
   const disk: Disk = {
