@@ -5,7 +5,7 @@ import { recordedStatus } from '../../../../test/support/survivor-views.ts'
 import { NEW_VOLUME } from '../volume/saved-volume.ts'
 import { compareRanks, rankOf } from './queue.ts'
 
-test('a replica is unlocked for a running diskless VM before any lost VM', () => {
+test('the unlock for a running diskless VM ranks before that for a lost VM', () => {
   const { state } = planFactsOf(fencing(first, 'b1'), NEW_VOLUME)
   const reports = { complete: new Map([['b1', { entries: [{ resource: 'lost VM', isPrimary: true }] }]]) }
   const healthy = recordedStatus('tie-breaker-1-healthy')
