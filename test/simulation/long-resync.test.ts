@@ -1,7 +1,7 @@
 /** A resync of a real volume takes hours. Each test keeps some running, and adds one ordinary fault. */
 import { describe, expect, test } from 'vitest'
 import type { VolumePlan } from '../../src/testbed/sim/schedule/schedule.ts'
-import { endTo, type Mesh, type MeshSide, meshSideOn } from '../../src/testbed/sim/world/mesh.ts'
+import { endTo, hasGap, type Mesh, type MeshSide, meshSideOn } from '../../src/testbed/sim/world/mesh.ts'
 import { writesIn } from '../../src/testbed/sim/world/writes.ts'
 import { Site, type SitePlan } from '../bench/site-life/site.ts'
 
@@ -65,6 +65,21 @@ test.each(['a', 'b'])('a short cut costs only the missed blocks, so room %s may 
   expect([countOf(site, 'drbd copy-marked'), countOf(site, 'drbd copy-all'), site.suspects]).toEqual([2, 0, []])
   site.apply({ kind: 'power-off', target: room })
   await site.wait(60_000)
+  expect(site.harm([])).toMatchObject({ violations: [], down: 0 })
+})
+
+test('a write that hangs after a short cut is released by a copy of the marks, and reaches both replicas', async () => {
+  const site = await siteOf([{ home: 'a2', replicas: ['a1', 'b1'] }])
+  const { sides } = site.world.volumes[0] as Mesh
+  for (const side of sides) side.holdsNextWrite = true
+  await cutAndMiss(site, 'a', ['b'])
+  await site.wait(15_000)
+  expect([countOf(site, 'drbd copy-marked'), countOf(site, 'drbd copy-all'), site.suspects, sides.slice(0, 2).filter(hasGap)]).toEqual([
+    1,
+    0,
+    [],
+    [],
+  ])
   expect(site.harm([])).toMatchObject({ violations: [], down: 0 })
 })
 

@@ -77,8 +77,6 @@ export interface PeerVolume {
   readonly resyncSuspended: string
   /** KiB; undefined without `--statistics`. */
   readonly outOfSyncKib: number | undefined
-  /** Set while a request waits for this peer's answer: how much has been sent and received. */
-  readonly unansweredAtKib?: number | undefined
 }
 
 /**
@@ -140,8 +138,8 @@ export interface Resource {
   readonly suspended: Suspended
   /** After `secondary --force` until the last opener has closed the device: somebody still holds it open. */
   readonly forceIoFailures: boolean
-  /** It has no UpToDate data, and holds requests that it accepted before that. */
-  readonly hasStrandedRequests?: true
+  /** Set while requests wait on a device that has no UpToDate disk: how much the resource has sent and received. */
+  readonly unansweredAtKib?: number
   readonly volumes: readonly Volume[]
   readonly connections: readonly Connection[]
   /** How often events2 reported a local disk as Inconsistent. */
@@ -221,6 +219,9 @@ export const isPausedHere = ({ volumes }: Connection): boolean =>
   volumes.length > 0 && volumes.every(({ resyncSuspended }) => resyncSuspended.includes('user'))
 
 export const isResyncTarget = ({ connections }: Resource): boolean => connections.some(isResyncSource)
+
+/** It has no UpToDate data, and holds requests that it accepted before that. */
+export const hasStrandedRequests = ({ suspended, unansweredAtKib }: Resource): boolean => suspended.noData && unansweredAtKib !== undefined
 
 /** The peer is a Primary without a working disk, by design or not. */
 export const isWriterWithoutDisk = (connection: Connection): boolean => connection.peerRole === 'Primary' && hasDisk(connection, 'Diskless')

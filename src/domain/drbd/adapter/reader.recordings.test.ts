@@ -24,12 +24,12 @@ describe('the recordings', () => {
       return answer.parse(starts.map((start) => bytes.subarray(start, start + chunkBytes)))
     }
     for (const file of statusFiles) {
-      const text = readFileSync(file, 'utf8').replace(/("pending": *)\d+/g, (_, key: string) => `${key}0`)
+      const text = readFileSync(file, 'utf8').replace(/("upper-pending": *)\d+/g, (_, key: string) => `${key}0`)
       const parsed = parse(text)
       expect(parsed, file).toEqual(parseStatus(text))
       expect(
         parse(
-          text.replace(/("(?:written|sent|upper-pending)": *)/g, (key) => `${key}7`),
+          text.replace(/("(?:written|sent|pending)": *)/g, (key) => `${key}7`),
           37,
         ),
         file,
@@ -39,12 +39,12 @@ describe('the recordings', () => {
     }
   })
 
-  test('show a request that waits for its peer, and whether data still flows', () => {
+  test('show a request that waits for the peers, and whether data still flows', () => {
     const answer = repeatedStatus()
-    const idle = drbdFixture('healthy.status-9.34').replace(/"received": *\d+/g, '"received": 0')
+    const idle = drbdFixture('hanging-write.a2.status').replace(/"(received|sent)":\d+/g, '"$1":0')
     const unansweredAt = (pending: number, sent: number) => {
-      const text = idle.replace(/"pending": *\d+/g, `"pending": ${pending}`).replace(/"sent": *\d+/g, `"sent": ${sent}`)
-      return answer.parse([Buffer.from(text)])[0]?.connections[0]?.volumes[0]?.unansweredAtKib
+      const text = idle.replace('"upper-pending":1', `"upper-pending":${pending}`).replace('"sent":0', `"sent":${sent}`)
+      return answer.parse([Buffer.from(text)])[0]?.unansweredAtKib
     }
     expect([unansweredAt(0, 4), unansweredAt(1, 8), unansweredAt(1, 12), unansweredAt(0, 12)]).toEqual([undefined, 8, 12, undefined])
   })

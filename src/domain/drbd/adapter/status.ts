@@ -24,11 +24,10 @@ export function parseStatus(text: string): readonly Resource[] {
   return refuseTwins('status', 'the resource name', resources, ({ name }) => name).toSorted((a, b) => (a.name < b.name ? -1 : 1))
 }
 
-/** The counters that change with each read or write. The model needs none of them, unless a request is `pending` at a peer. */
-const IO_COUNTERS = /"(?:read|written|received|sent|(?:al|bm)-writes|(?:upper|lower)-pending|unacked|(?:ap|rs)-in-flight)": *\d+/g
+/** The counters that change with each read or write. The model needs the traffic only while a request waits for the peers. */
+const IO_COUNTERS = /"(?:read|written|received|sent|(?:al|bm)-writes|(?:lower-)?pending|unacked|(?:ap|rs)-in-flight)": *\d+/g
 
-const isUnanswered = ({ connections }: Resource): boolean =>
-  connections.some(({ volumes }) => volumes.some(({ unansweredAtKib }) => unansweredAtKib !== undefined))
+const isUnanswered = ({ unansweredAtKib }: Resource): boolean => unansweredAtKib !== undefined
 
 /** `parseStatus` for repeated readings. It returns the same list if only counters changed that the model does not need. */
 export const repeatedStatus = (): RepeatedAnswer<readonly Resource[]> =>
@@ -51,11 +50,21 @@ function readResource(json: JsonReader): Resource {
     role: json.oneOf('role', roles),
     suspended,
     forceIoFailures: json.has('force-io-failures') && json.boolean('force-io-failures'),
-    ...(suspended.noData && devices.some((device) => (device.statistic('upper-pending') ?? 0) > 0) && { hasStrandedRequests: true }),
+    ...(devices.some(waitsForPeers) && { unansweredAtKib: trafficKib(json) }),
     volumes: volumes.toSorted(byVolume),
     connections: connections.toSorted(byPeerNodeId),
   }
 }
+
+/** A peer's `pending` would not do: DRBD also holds a write that every peer has answered (../volume/hanging-writes.ts). */
+const waitsForPeers = (device: JsonReader): boolean =>
+  (device.statistic('upper-pending') ?? 0) > 0 && device.oneOf('disk-state', diskStates) !== 'UpToDate'
+
+const trafficKib = (resource: JsonReader): number =>
+  resource
+    .allObjects('connections')
+    .flatMap((connection) => connection.allObjects('peer_devices'))
+    .reduce((sum, one) => sum + (one.statistic('sent') ?? 0) + (one.statistic('received') ?? 0), 0)
 
 const readVolume = (json: JsonReader): Volume => ({
   volume: json.number('volume'),
@@ -83,5 +92,4 @@ const readPeerVolume = (json: JsonReader): PeerVolume => ({
   isPeerClient: json.boolean('peer-client'),
   resyncSuspended: json.text('resync-suspended'),
   outOfSyncKib: json.statistic('out-of-sync'),
-  ...((json.statistic('pending') ?? 0) > 0 && { unansweredAtKib: (json.statistic('sent') ?? 0) + (json.statistic('received') ?? 0) }),
 })

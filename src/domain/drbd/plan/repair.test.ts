@@ -43,6 +43,12 @@ describe('a1 repairs the suspect replica on b1', () => {
     expect([copy('marks', { outOfSyncKib: 4 }), copy('marks', {})]).toEqual(['invalidate-remote pvc-1 1 0 --reset-bitmap=no', undefined])
   })
 
+  test('with the marked blocks also if the writer reports a hanging write, which has no mark yet', () => {
+    const reportOf = (node: string) =>
+      node === 'a2' ? [storageEntry('b1', { repair: { hasMarks: true } })] : reporting({ suspicion: 'marks' })()
+    expect(copy('marks', {}, { reportOf })).toBe('invalidate-remote pvc-1 1 0 --reset-bitmap=no')
+  })
+
   test('with a full copy if it needs one, although blocks are marked', () => {
     expect(copy('full', { outOfSyncKib: 4 })).toBe('invalidate-remote pvc-1 1 0')
   })

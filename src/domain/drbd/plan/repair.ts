@@ -13,6 +13,7 @@ import {
   isPausedHere,
   isSkippedPeer,
   isUndecidedPeer,
+  isWriterWithoutDisk,
   markedKib,
   type Resource,
 } from '../model.ts'
@@ -78,7 +79,7 @@ export function planCopy(view: RepairView): Run | undefined {
     const isReady = peerRole === 'Secondary' && (isAtRest || isIdleTarget) && incomplete.every((one) => one === connection)
     if (!isReady || isOrdered || !view.currentReplicas().has(self)) continue
     const command = { resource: resource.name, peer, peerNodeId, volumes: resource.volumes.map(({ volume }) => volume) }
-    if (suspicion === 'marks' && (hasMarks || markedKib(connection) > 0) && reachesWriters(view, ends))
+    if (suspicion === 'marks' && (hasMarks || markedKib(connection) > 0 || hasHangingWrite(view, peer)) && reachesWriters(view, ends))
       return {
         kind: 'run',
         command: { kind: 'copy-marked', ...command },
@@ -95,6 +96,12 @@ export function planCopy(view: RepairView): Run | undefined {
   }
   return undefined
 }
+
+/** A diskless writer has no marks of its own, so this is all that its flag can mean. */
+const hasHangingWrite = ({ resource, reportOf }: RepairView, target: string): boolean =>
+  resource.connections.some(
+    (one) => isWriterWithoutDisk(one) && reportOf(one.peer)?.some((end) => end.peer === target && end.repair?.hasMarks),
+  )
 
 /** Whichever replica orders a full copy, its target chooses the source, among all peers with which it has not paused resyncs. */
 const hasUnprovenSource = (view: RepairView, ends: readonly StorageEntry[]): boolean =>

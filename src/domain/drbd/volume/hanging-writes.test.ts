@@ -2,13 +2,14 @@ import { expect, test } from 'vitest'
 import { volumeWith } from '../../../../test/support/repair-readings.ts'
 import { drbdFixture } from '../../../../test/support/survivor-views.ts'
 import { parseStatus } from '../adapter/status.ts'
+import type { Resource } from '../model.ts'
 import { nextUnanswered, type Unanswered } from './hanging-writes.ts'
 
 /** One reading a second. */
 const hangs = (...sent: readonly (number | undefined)[]) =>
   sent.reduce<Unanswered | undefined>(
     (before, unansweredAtKib, second) =>
-      nextUnanswered(before, volumeWith({ b1: { unansweredAtKib } }, { role: 'Primary', disk: 'Diskless' }), 1_000 * second),
+      nextUnanswered(before, volumeWith({}, unansweredAtKib === undefined ? {} : { unansweredAtKib }), 1_000 * second),
     undefined,
   )?.isHanging === true
 
@@ -16,8 +17,14 @@ test('a write hangs if it gets no answer while nothing else is sent', () => {
   expect([hangs(8, 8, 8), hangs(8, 8), hangs(8, 12, 16), hangs(8, 8, 8, undefined)]).toEqual([true, false, false, false])
 })
 
-test('a reading shows what was sent only while an answer is pending', () => {
-  const text = drbdFixture('missed-by-diskless-writer.a1.status')
-  const sentIn = (status: string) => parseStatus(status)[0]?.connections[0]?.volumes[0]?.unansweredAtKib
-  expect([sentIn(text), sentIn(text.replace('"pending": 0', '"pending": 1'))]).toEqual([undefined, expect.any(Number)])
+test('the recorded write hangs, although no request is pending at a peer', () => {
+  const text = drbdFixture('hanging-write.a2.status')
+  const [writer] = parseStatus(text) as [Resource]
+  expect(text.match(/"pending":\d+/g)).toEqual(['"pending":0', '"pending":0'])
+  expect(nextUnanswered(nextUnanswered(undefined, writer, 0), writer, 2_000)?.isHanging).toBe(true)
+})
+
+test('a writer with an UpToDate disk has no such write', () => {
+  const text = drbdFixture('hanging-write.a2.status').replace('"disk-state":"Diskless"', '"disk-state":"UpToDate"')
+  expect(parseStatus(text)[0]?.unansweredAtKib).toBeUndefined()
 })

@@ -1,8 +1,9 @@
 /**
- * On DRBD 9.3.3, the first write after a replica's return can hang. DRBD marks nothing for it, and may acknowledge it without that replica
- * at the next cut. So a suspicion must not end meanwhile. Pure.
+ * On DRBD 9.3.3, the first write after a replica's return can hang. The writer sends it only to the other replicas, and then waits until
+ * the returned one confirms the new data generation. DRBD marks nothing meanwhile, and acknowledges the write at the next cut. So the
+ * suspicion must not end. A copy of the marked blocks releases the write, and includes it. Pure.
  */
-import type { Connection, Resource } from '../model.ts'
+import type { Resource } from '../model.ts'
 import { HANGING_AFTER_MS } from '../times.ts'
 
 /** Since when a writer has waited for answers without sending or receiving any data. */
@@ -12,12 +13,9 @@ export interface Unanswered {
   readonly isHanging: boolean
 }
 
-const trafficOf = ({ volumes }: Connection): readonly number[] => volumes.flatMap(({ unansweredAtKib }) => unansweredAtKib ?? [])
-
-export function nextUnanswered(before: Unanswered | undefined, { role, connections }: Resource, nowMs: number): Unanswered | undefined {
-  const traffic = role === 'Primary' ? connections.flatMap(trafficOf) : []
-  if (traffic.length === 0) return undefined
-  const trafficKib = traffic.reduce((sum, one) => sum + one)
+export function nextUnanswered(before: Unanswered | undefined, resource: Resource, nowMs: number): Unanswered | undefined {
+  const trafficKib = resource.unansweredAtKib
+  if (trafficKib === undefined) return undefined
   const sinceMs = before?.trafficKib === trafficKib ? before.sinceMs : nowMs
   return { trafficKib, sinceMs, isHanging: nowMs - sinceMs >= HANGING_AFTER_MS }
 }

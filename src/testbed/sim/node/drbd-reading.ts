@@ -5,6 +5,7 @@ import { type Connection, type PeerSignals, type PeerVolume, type Resource, reus
 import type { ShownResource } from '../../../domain/drbd/adapter/show.ts'
 import {
   allowsTwoPrimaries,
+  awaitsConfirmation,
   endTo,
   feedOf,
   hasDoomedWrite,
@@ -107,7 +108,7 @@ function resourceOf(world: World, mesh: Mesh, side: MeshSide, earlier: Earlier |
       quorum: side.isPrimary && !isQuorate,
     },
     forceIoFailures: false,
-    ...(hasDoomedWrite(mesh, side) && { hasStrandedRequests: true }),
+    ...((hasDoomedWrite(mesh, side) || awaitsConfirmation(mesh, side)) && { unansweredAtKib: 0 }),
     resyncs: side.resyncs,
     volumes: [{ volume: 0, minor: mesh.minor, diskState, isClient, hasQuorum: isQuorate }],
     connections: side.ends.map((end) => {

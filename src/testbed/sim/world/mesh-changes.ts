@@ -226,6 +226,8 @@ function becomeTarget(mesh: Mesh, side: MeshSide, untilMs: number): void {
   side.disk = 'Inconsistent'
   side.syncedAtMs = untilMs
   side.isLeftOutdated &&= false
+  // The copy includes the write that hung.
+  if (side.holdsNextWrite === true) side.missesNextWrite = false
   for (const other of mesh.sides) {
     const end = endTo(other, side.node)
     if (end) end.isSkipped = false

@@ -108,6 +108,8 @@ export interface MeshSide {
   resyncsFrom?: number | undefined
   /** It has become UpToDate before the writer knew, so the next write misses it. */
   missesNextWrite?: boolean
+  /** That write then hangs, because this replica never confirms the writer's new generation. */
+  holdsNextWrite?: boolean
   /** Seen on DRBD 9.3.3: its resync has ended as Outdated, and it gets no writes until a copy or a reconnect. */
   isLeftOutdated?: boolean
   /** The source of a full copy. If the resync is interrupted, it continues from any other. */
@@ -317,6 +319,13 @@ export const hasDoomedWrite = (mesh: Mesh, side: MeshSide): boolean =>
   side.ends.some((end) => end.isLocked && end.connection !== 'Connected') &&
   !side.ends.some((end) => end.connection === 'Connected' && meshSideOn(mesh, end.peer)?.disk === 'UpToDate')
 
+/** Seen on DRBD 9.3.3: the write hangs until a replica is lost or stops being UpToDate, and no mark shows it. */
+export function awaitsConfirmation(mesh: Mesh, side: MeshSide): boolean {
+  if (!side.isPrimary || side.disk !== 'Diskless' || side.isFrozen) return false
+  const replicas = linkedPeers(mesh, side).filter(({ disk }) => disk === 'UpToDate')
+  return replicas.length > 1 && replicas.some((one) => one.missesNextWrite === true && one.holdsNextWrite === true)
+}
+
 /** Counts replicas. Diskless nodes break an exact tie. */
 export function hasQuorum(mesh: Mesh, side: MeshSide): boolean {
   if (!side.hasQuorumOption || side.ends.every(({ connection }) => connection === 'Connected')) return true
@@ -396,7 +405,7 @@ interface Wire {
 /** A writer on this node writes once, if the kernels let it. @returns whether it was acknowledged. */
 export function writeToMesh(mesh: Mesh, node: number, { passes, isLostFor, nowMs }: Wire): boolean {
   const side = meshSideOn(mesh, node)
-  if (!side?.isPrimary || side.isFrozen || side.isSuspended || !hasQuorum(mesh, side)) return false
+  if (!side?.isPrimary || side.isFrozen || side.isSuspended || !hasQuorum(mesh, side) || awaitsConfirmation(mesh, side)) return false
   let skipped: MeshSide[] = []
   let mirrors: MeshSide[] = []
   for (const end of side.ends) {
