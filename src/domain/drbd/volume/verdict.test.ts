@@ -9,8 +9,8 @@ import { parseShow } from '../adapter/show.ts'
 import { parseStatus } from '../adapter/status.ts'
 import type { SurvivorView } from '../plan/survivor-view.ts'
 import { doubtAboutData, planSurvivor } from '../plan/survivor.ts'
-import { volumeWith } from '../../../../test/support/repair-readings.ts'
-import { judgeReplica } from './verdict.ts'
+import { AWAY, volumeWith } from '../../../../test/support/repair-readings.ts'
+import { judgeReplica, survivesLossOf } from './verdict.ts'
 
 const printed = (name: string): string => readFileSync(join(import.meta.dirname, '../fixtures', `${name}.txt`), 'utf8')
 function made(name: string): Resource {
@@ -315,4 +315,34 @@ test('a replica beside a failed disk that may have newer data is current only wh
   }
   expect(kindOf('Secondary')).toMatchObject({ kind: 'unknown', doubt: { reason: expect.stringContaining('has failed') } })
   expect(kindOf('Primary').kind).toBe('current')
+})
+
+describe('a lost resync target that could reach a third replica', () => {
+  const resource = volumeWith({ b1: { ...AWAY, peerDiskState: 'Inconsistent' }, b2: AWAY })
+  const lost: ReadonlySet<string> = new Set(['b1', 'b2'])
+  const memoryWith = (...writers: readonly string[]): ReplicaMemory =>
+    new Map(
+      [...remembered(new Set(['b1']), { confirmation: 'unconfirmed', lostAtMs: 0 }), ...remembered(new Set(['b2']), { lostAtMs: 0 })].map(
+        ([peer, known]) => [peer, writers.includes(peer) ? { ...known, primaryInEpoch: 0 } : known],
+      ),
+    )
+  const kindOf = (memory: ReplicaMemory, lastAckAtMs = 0) =>
+    judgeReplica({
+      ...quietView(resource, undefined),
+      members: lost,
+      fenced: lost,
+      statedFreezeMode: new Set(['b2']),
+      lastAcks: new Map([['b1', { atMs: lastAckAtMs, isWhole: true }]]),
+      memory,
+    }).kind
+
+  test('needs no confirmation only if another node was the only writer', () => {
+    const memories = [memoryWith('b2'), memoryWith(), memoryWith('b1'), memoryWith('b1', 'b2')]
+    expect(memories.map((memory) => kindOf(memory))).toEqual(['current', 'unknown', 'unknown', 'unknown'])
+    expect(memories.map((memory) => survivesLossOf(resource, memory, 'b1'))).toEqual([true, false, false, false])
+  })
+
+  test('is still a doubt if it kept its permit for long after the loss', () => {
+    expect(kindOf(memoryWith('b2'), 11_000)).toBe('unknown')
+  })
 })

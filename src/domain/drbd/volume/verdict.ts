@@ -13,6 +13,7 @@
  *   away, not fenced  Nobody continues without this node unless it is fenced, and it has not been fenced since it was last current.
  *   fenced            It confirmed this replica until they lost each other, and could not write alone afterwards.
  *   fenced            It was the target of a resync from this replica, and had no other one to write through.
+ *   fenced            It was the target of a resync, and Secondary while another node was the writer.
  *   fenced            A takeover from it is complete, here or on the source of this replica. It writes nothing while that fence lasts.
  *
  * Only the node that has a replica judges it. All others read its report. saved-verdicts.ts has the transitions.
@@ -226,7 +227,7 @@ function doubtAboutFenced(view: VerdictView, peer: string): Doubt | undefined {
     return needsApproval(view, `this replica was not known to be UpToDate when ${peer} was last connected, so it may be stale`)
   // The writer has the newest data.
   if (view.resource.role === 'Primary' || wasResyncTarget(view, peer, known)) return undefined
-  if (!isConfirmed(known))
+  if (!isConfirmed(known) && !wasTargetOfAnotherWriter(view.resource, view.memory, peer))
     return needsApproval(
       view,
       `${peer} has not confirmed that this replica was UpToDate since they last connected, so its writes may be missing here`,
@@ -243,6 +244,12 @@ function wasResyncTarget(view: VerdictView, peer: string, { lostAtMs = Infinity 
     !view.fenced.has(other) && isConnected(view, other) && (view.memory.get(other)?.connectedAtMs ?? Infinity) <= lostAtMs
   const others = [...view.memory.keys(), ...view.resource.connections.map((one) => one.peer)].filter((other) => other !== peer)
   return isIncompletePeer(connectionTo(view.resource, peer)) && others.every((other) => isWithoutDisk(view, other) || isInView(other))
+}
+
+/** A resync target that was Secondary beside a Primary has written nothing itself. That Primary must pass its own checks. */
+function wasTargetOfAnotherWriter(resource: Resource, memory: ReplicaMemory | undefined, peer: string): boolean {
+  const writers = [...(memory ?? [])].flatMap(([node, { primaryInEpoch }]) => (primaryInEpoch === undefined ? [] : [node]))
+  return isIncompletePeer(connectionTo(resource, peer)) && writers.length > 0 && !writers.includes(peer)
 }
 
 /** DRBD keeps showing that state after the connection is lost. */
@@ -293,11 +300,12 @@ function behindUntilMs(view: VerdictView, peer: string): number {
 }
 
 /** Whether the peer's loss and fence would leave no doubt about its writes. Reports carry this, so that any agent can predict a failover. */
-export function survivesLossOf({ role, connections }: Resource, memory: ReplicaMemory | undefined, peer: string): boolean {
+export function survivesLossOf(resource: Resource, memory: ReplicaMemory | undefined, peer: string): boolean {
+  const { role, connections } = resource
   const known = memory?.get(peer)
   if (known === undefined) return connections.some((one) => one.peer === peer && isDisklessPeer(one))
   const replicas = connections.filter((one) => !isDisklessPeer(one))
   const isOnlyTarget = replicas.length === 1 && replicas[0]?.peer === peer && isIncompletePeer(replicas[0])
-  if (role === 'Primary' || isOnlyTarget) return isTrusted(known)
+  if (role === 'Primary' || isOnlyTarget || wasTargetOfAnotherWriter(resource, memory, peer)) return isTrusted(known)
   return known.confirmation === 'confirmed' && (known.lostAtMs === undefined || known.hasPeerFreezeMode === true)
 }
