@@ -161,6 +161,56 @@ describe('with three replicas, a VM on a resync target', () => {
   })
 })
 
+describe('a room that is lost while one of its two replicas resyncs from the other', () => {
+  const CUT = { kind: 'cut', from: 'a', to: 'b', isOneWay: false } as const
+  async function resyncingSite(): Promise<Site> {
+    const volumes = Array.from({ length: 6 }, (_, vm) => ({ home: vm % 2 === 0 ? 'a2' : 'b2', replicas: ['a1', 'b1', 'b2'] }))
+    const site = await siteOf(volumes, { hasReconnectRaces: true, storage: { volumes, hasQuorum: false, upMs: [0, 3_000] } })
+    await replaceDisk(site, 'b1')
+    return site
+  }
+  const halfCopies = ({ world }: Site): number =>
+    world.volumes.flatMap(({ sides }) => sides.filter(({ signals }) => signals.resyncAbandoned !== undefined)).length
+
+  test('leaves no VM down, although the target has not confirmed the surviving replica', async () => {
+    const site = await resyncingSite()
+    site.apply({ kind: 'power-off', target: 'b' })
+    await site.wait(70_000)
+    expect(site.harm([])).toMatchObject({ violations: [], down: 0 })
+  })
+
+  test.each([
+    ['a link cut that ends before the proof', 25_000, CUT, { kind: 'heal' }],
+    ['a longer link cut', 70_000, CUT, { kind: 'heal' }],
+    ['a power loss', 70_000, { kind: 'power-off', target: 'b' }, { kind: 'power-on', target: 'b' }],
+  ] as const)('continues that resync after %s', async (_, forMs, fault, repair) => {
+    const site = await resyncingSite()
+    site.apply(fault)
+    await site.wait(forMs)
+    site.apply(repair)
+    await site.wait(45_000)
+    const apart = site.world.volumes
+      .flatMap(({ sides }) => sides.flatMap(({ ends }) => ends))
+      .filter((end) => end.connection !== 'Connected')
+    expect([halfCopies(site), countOf(site, 'drbd copy-all'), site.suspects, apart]).toEqual([0, 0, [], []])
+    expect(site.harm([])).toMatchObject({ violations: [], down: 0 })
+  })
+
+  test('gets a full copy if the target has met the survivor first all the same', async () => {
+    const site = await resyncingSite()
+    site.apply(CUT)
+    await site.wait(70_000)
+    site.apply({ kind: 'stop', target: 'a1', forMs: 1_500 })
+    site.apply({ kind: 'heal' })
+    const [a1, b1] = ['a1', 'b1'].map((name) => site.world.nodes.findIndex((node) => node.name === name)) as [number, number]
+    for (const end of site.world.volumes.flatMap((volume) => endTo(meshSideOn(volume, a1) as MeshSide, b1) ?? []))
+      Object.assign(end, { connection: 'Connecting', isBlocked: false })
+    await site.wait(60_000)
+    expect(halfCopies(site)).toBeGreaterThan(0)
+    expect([site.suspects.length, site.harm([])]).toMatchObject([halfCopies(site), { violations: [], down: 0 }])
+  })
+})
+
 test('a VM on a resync target is restarted after a short cut, because DRBD would drop its pending write', async () => {
   const site = await siteOf([
     { home: 'a1', replicas: ['a1', 'b1'] },

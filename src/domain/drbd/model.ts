@@ -90,6 +90,8 @@ export interface Signals {
   readonly disturbed?: number
   /** A resync of every block began, with this node as its target. */
   readonly fullCopyBegan?: number
+  /** A resync to this node stopped before its end, and the handshake of a second source had erased what else shows the missing blocks. */
+  readonly resyncAbandoned?: number
 }
 
 export interface PeerSignals {

@@ -44,7 +44,7 @@ export const DEFAULT_PING = { pingIntMs: 10_000, pingTimeoutMs: 500 } as const
 
 // Connections.
 
-/** How long after a new epoch a fenced replica waits for the survivors' new data generation. Not measured with many volumes. */
+/** How long after its first report in an epoch a fenced replica waits for the survivors' new data generation. Not measured with many volumes. */
 export const MAX_GENERATION_WAIT_MS = 10_000
 
 /** How long a writer waits for a replica that is back. At least DRBD's default `connect-int`; the VM stays frozen meanwhile. */

@@ -84,6 +84,11 @@ test('a detach is a disturbance at both ends', () => {
   expect(signalsIn('marked-copy', detach)).toMatchObject({ a1: ['resyncedTo b1', 'disturbed'], b1: ['resyncedFrom a1', 'disturbed'] })
 })
 
+test('a resync is abandoned only if a second source has erased the marks, and takes over', () => {
+  const recordings = ['target-returns-first', 'source-returns-first', 'first-source-finishes']
+  expect(recordings.map((name) => signalsIn(name)['b1']?.includes('resyncAbandoned'))).toEqual([true, false, false])
+})
+
 test('a resync of no block is no copy', () => {
   const empty = 'change peer-device name:v0a1 peer-node-id:1 volume:0 replication:SyncTarget out-of-sync:0'
   expect(signalsIn('marked-copy', empty)['a1']).toEqual(['resyncedTo b1'])

@@ -27,6 +27,8 @@ interface Followed {
   hasResynced?: boolean
 }
 
+const PEER_DEVICE_FIELDS: ReadonlySet<string> = new Set(['replication', 'peer-disk', 'resync-suspended', 'out-of-sync'])
+
 const isBehind = (disk: string | undefined): boolean => disk === 'Outdated' || disk === 'Inconsistent'
 
 const isResync = (replication: string | undefined): boolean => replication === 'SyncSource' || replication === 'SyncTarget'
@@ -167,6 +169,19 @@ export class SignalDetector {
       for (const device of peer.devices.values()) device.delete('is-copied')
       this.#signal(followed, 'fullCopyBegan')
     }
-    for (const [key, value] of fields) if (key === 'replication' || key === 'peer-disk' || key === 'resync-suspended') known.set(key, value)
+    this.#followSources(followed, known, fields)
+    for (const [key, value] of fields) if (PEER_DEVICE_FIELDS.has(key)) known.set(key, value)
+  }
+
+  /** A second source can replace this node's marks for it by too few of its own. Only the running resync then knows what is missing. */
+  #followSources(followed: Followed, known: Fields, fields: Event['fields']): void {
+    const [replication, markedKib] = [fields.get('replication'), Number(fields.get('out-of-sync'))]
+    if (replication === undefined) return
+    if (known.delete('is-needed') && markedKib > 0) this.#signal(followed, 'resyncAbandoned')
+    if (replication !== 'WFBitMapT' || !(markedKib < Number(known.get('out-of-sync')))) return
+    for (const { devices } of followed.peers.values()) {
+      const source = devices.get(fields.get('volume') ?? '')
+      if (source !== known && source?.get('replication') === 'SyncTarget') source.set('is-needed', 'yes')
+    }
   }
 }

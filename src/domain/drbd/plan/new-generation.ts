@@ -53,7 +53,7 @@ const wasFrozen = ({ resource, memory, fenced, statedFreezeMode }: Omit<Generati
     (one) =>
       !fenced.has(one.peer) ||
       statedFreezeMode.has(one.peer) ||
-      (isDisklessPeer(one) && memory.get(one.peer)?.primaryInEpoch === undefined),
+      ((isDisklessPeer(one) || hasDisk(one, 'Inconsistent')) && memory.get(one.peer)?.primaryInEpoch === undefined),
   )
 
 /** Whether a current replica keeps this fenced one out, because the generation is about to start. */

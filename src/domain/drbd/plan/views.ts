@@ -1,5 +1,6 @@
 /** Builds the input of the DRBD planners from the protocol state, the peers' reports and the agent's memory. Pure. */
 import { hasConsented } from '../../../consensus/protocol/consent.ts'
+import { formatOf } from '../../../consensus/protocol/formats.ts'
 import type { NodeId } from '../../../consensus/protocol/ids.ts'
 import { fencedNodes, type Member, memberOf, type Membership, memoize } from '../../../consensus/protocol/membership.ts'
 import { nodeProof } from '../../../consensus/protocol/proof.ts'
@@ -31,6 +32,7 @@ import type { BitmapUuid } from '../volume/bitmap-uuids.ts'
 import { heldPeers } from './hold.ts'
 import { awaitsGeneration } from './new-generation.ts'
 import { canStopReads, type RepairView } from './repair.ts'
+import { awaitsSource } from './return-order.ts'
 import { lateReplicas } from '../volume/old-generation.ts'
 import type { Refusals } from '../volume/refusals.ts'
 import type { Stalls } from '../volume/stalls.ts'
@@ -38,7 +40,16 @@ import type { PeerReport } from '../volume/suspicion.ts'
 import { CURRENT, judgeReplica, type Verdict, type VerdictView } from '../volume/verdict.ts'
 import { afterRecovery, statedPeers } from '../volume/freeze-statements.ts'
 import { leavingNodes, reportedBehindAtMs, reportedBy } from '../site/reports.ts'
-import { approvedBy, basesOf, currentSources, detachedPeers, isFencedAlike, isStillCurrent, lastAcks } from '../volume/saved-verdicts.ts'
+import {
+  approvedBy,
+  basesOf,
+  currentSources,
+  detachedPeers,
+  FORMAT_WITH_VERDICTS,
+  isFencedAlike,
+  isStillCurrent,
+  lastAcks,
+} from '../volume/saved-verdicts.ts'
 import type { SavedVolume } from '../volume/saved-volume.ts'
 import type { KeptReplicas } from '../volume/state-file.ts'
 import { DEFAULT_PING, MAX_GENERATION_WAIT_MS, NEW_EPOCH_GRACE_MS, STALE_READS_MARGIN_MS } from '../times.ts'
@@ -79,6 +90,8 @@ export interface PlanFacts {
   readonly hasFailed: boolean
   /** When the present membership was learned. */
   readonly learnedAtMs: number
+  /** See `PeerReports`. */
+  readonly firstReports?: ReadonlyMap<string, { readonly receivedAtMs: number }>
   /** When this process first read DRBD's state. */
   readonly firstReadAtMs: number
   readonly staleReads: 'wait' | 'allow'
@@ -130,7 +143,7 @@ export function connectionView(facts: PlanFacts, membership: Membership, resourc
   }
 }
 
-/** Whether a fenced node that is Secondary would harm this replica if it connected now. */
+/** Whether a fenced node that is Secondary would harm a replica if it connected now. */
 function isTooEarly(facts: PlanFacts, membership: Membership, resource: Resource, node: NodeId, demoted: readonly string[]): boolean {
   const { state, saved, learnedAtMs, nowMs } = facts
   const { memory = new Map() } = saved
@@ -146,7 +159,12 @@ function isTooEarly(facts: PlanFacts, membership: Membership, resource: Resource
   // DRBD outdates a replica that reaches a Primary only through another node.
   if (reportOf(node)?.some(({ peer, isConnected }) => isConnected && (mayBeFrozen(peer) || dependsOnThis(peer)))) return true
   const [self, lost] = [state.self.node, connectionTo(resource, node)]
-  if (lost === undefined || nowMs - learnedAtMs >= MAX_GENERATION_WAIT_MS || !isStillCurrent(saved.verdict, membership, self)) return false
+  if (lost === undefined) return false
+  const fenceOf = (peer: string) => (fenced.has(peer) ? memberOf(membership, peer as NodeId)?.lastFence : undefined)
+  if (formatOf(membership) >= FORMAT_WITH_VERDICTS && awaitsSource({ resource, fenceOf, reportOf }, lost)) return true
+  // A takeover that waits for a proof may get it only from the node's return.
+  const sinceMs = Math.max(learnedAtMs, facts.firstReports?.get(node)?.receivedAtMs ?? -Infinity)
+  if (nowMs - sinceMs >= MAX_GENERATION_WAIT_MS || !isStillCurrent(saved.verdict, membership, self)) return false
   const statedFreezeMode = statedPeers(saved, membership)
   return awaitsGeneration(
     { resource: withoutOwnPromotion(facts, resource), self, memory, fenced, statedFreezeMode, reportOf },

@@ -246,6 +246,7 @@ export class VolumeReview {
       acked: volumes.acked,
       reports: peers.all,
       learnedAtMs: this.learnedAtMs,
+      firstReports: peers.firstReports,
       firstReadAtMs: volumes.firstReadAtMs,
       staleReads,
       nowMs: nowMs(),

@@ -13,6 +13,7 @@
  *                  and another replica could serve that Primary
  *   none           it is Outdated and reaches the writer, and no resync begins          marks
  *   none           it returns from a fence with marks, and no resync follows             marks, or full if they are erased
+ *   none           a second source erased its marks, and the running resync stopped      full
  *   none           a peer accuses it, and marks cover the fault                          marks
  *   none, marks    a peer accuses it, and marks do not cover the fault                   full
  *   any            DRBD resyncs it from a suspect replica                                full
@@ -129,7 +130,7 @@ function arising(reading: RepairReading, isSuspectPeer: (peer: string) => boolea
   const rises = resource.connections.map((one) => (isWriterCandidate(one) ? one.signals?.raisedOwnDisk : undefined))
   const rise = rises.find((signal) => isNew(signal, reading) && !isOnlyReplica(reading))
   const unshared = unsharedWrites(reading, isSuspectPeer)
-  if (unshared === 'full') return FULL
+  if (unshared === 'full' || isNew(resource.signals?.resyncAbandoned, reading)) return FULL
   const isSuspect = rise !== undefined || unshared !== undefined || accusedOf(reading) !== undefined || isSkipped(reading)
   return isSuspect ? { kind: 'marks', signal: rise ?? lastSignal(reading), sinceMs: nowMs } : undefined
 }

@@ -217,6 +217,7 @@ export function copyAnew(mesh: Mesh, node: number, untilMs: number): void {
   side.head = undefined
   side.claim = undefined
   side.unsharedWrite = undefined
+  side.isCutShort = false
   side.isCopyDue = true
   becomeTarget(mesh, side, untilMs)
 }

@@ -311,7 +311,17 @@ function joinDisks(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): bo
   }
   target.disk = 'Inconsistent'
   target.syncedAtMs = Math.max(target.syncedAtMs, events.nowMs + events.resyncMs())
+  if (mesh.hasReconnectRaces === true) cutResyncShort(mesh, target, target === a ? b : a, events)
   return true
+}
+
+/** Seen on DRBD 9.3.3: a newer replica takes a resync target for a copy of its source, and sends only what that source lacks. */
+function cutResyncShort(mesh: Mesh, target: MeshSide, newer: MeshSide, { nowMs }: MeshEvents): void {
+  const source = resyncSources(mesh, target).find(({ node }) => node === target.resyncsFrom)
+  // A Primary outdates the source first, which ends that resync.
+  if (!source || newer.isPrimary || newer.claim === source.claim || !contains(newer.claim, source.claim)) return
+  Object.assign(target, { isCutShort: true, syncSource: newer.node, syncedAtMs: nowMs })
+  signal(mesh, target, 'resyncAbandoned')
 }
 
 function targetOf(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): MeshSide | 'neither' | undefined {
@@ -369,7 +379,9 @@ function reviewDisk(mesh: Mesh, side: MeshSide, events: MeshEvents): void {
 /** A resync copies only what is marked, so a hidden gap survives all but a full one. It also copies the source's gap. */
 function copyMarked(side: MeshSide, source: MeshSide): void {
   const { head } = source
-  const keepsGap = (side.isGapHidden || side.isGapUnmarked === true) && side.head !== undefined && contains(source.claim, side.claim)
+  const hasOldGap = (side.isGapHidden || side.isGapUnmarked === true) && side.head !== undefined && contains(source.claim, side.claim)
+  const keepsGap = hasOldGap || side.isCutShort === true
+  side.isCutShort = false
   if (!keepsGap) {
     side.head = head
     side.missedAtMs = source.missedAtMs

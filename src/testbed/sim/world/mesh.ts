@@ -102,6 +102,8 @@ export interface MeshSide {
   isRepaired?: boolean
   /** Since when its agent has called it current although it lacks a write. */
   staleVerdictSinceMs?: number | undefined
+  /** Its resync will end without the blocks that its previous source still had to send. */
+  isCutShort?: boolean
   /** Its next resync copies every block. */
   isCopyDue?: boolean
   /** Its resync has begun, from this peer. */

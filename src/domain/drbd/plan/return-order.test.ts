@@ -1,0 +1,50 @@
+import { expect, test } from 'vitest'
+import { AWAY, type End, volumeWith } from '../../../../test/support/repair-readings.ts'
+import { storageEntry } from '../../../../test/support/storage-entry.ts'
+import type { StorageEntry } from '../../../consensus/wire/storage-report.ts'
+import { awaitsSource } from './return-order.ts'
+
+const verdict = { isCurrent: false, survivesLoss: false, isPeerClient: false }
+const up = (peer: string, isConnected: boolean, repair: StorageEntry['repair'] = {}) => [
+  storageEntry(peer, { verdict, isConnected, repair }),
+]
+const notUp = (peer: string) => [storageEntry(peer, { isConnected: false, repair: { isUnready: true } })]
+const INCOMPLETE = { isIncomplete: true } as const
+const LOST_TARGET: End = { ...AWAY, peerDiskState: 'Inconsistent' }
+
+interface Case {
+  readonly b1?: readonly StorageEntry[]
+  readonly b2?: readonly StorageEntry[]
+  readonly ends?: Readonly<Record<string, End>>
+  readonly fences?: Readonly<Record<string, number>>
+  readonly disk?: 'Diskless'
+}
+
+/** The nodes that the survivor a1 keeps out. */
+function waiting({ b1, b2, ends, fences = { b1: 3, b2: 3 }, disk }: Case): readonly string[] {
+  const resource = volumeWith({ b1: AWAY, b2: AWAY, ...ends }, disk && { disk })
+  const facts = { resource, fenceOf: (node: string) => fences[node], reportOf: (node: string) => ({ b1, b2 })[node] }
+  return resource.connections.filter((one) => awaitsSource(facts, one)).map(({ peer }) => peer)
+}
+
+test.each<[string, Case]>([
+  ['it resyncs from b2, even if the agent of b2 is silent', { b1: up('b2', true, INCOMPLETE) }],
+  ['it is incomplete, and could meet b2 at any moment', { b1: up('b2', false, INCOMPLETE), b2: notUp('b1') }],
+  ['it was a resync target, and has not brought the volume up', { b1: notUp('b2'), ends: { b1: LOST_TARGET } }],
+  ['it was fenced earlier, and has not met b2', { b1: up('b2', false), b2: up('b1', false), fences: { b1: 1, b2: 3 } }],
+])('b1 waits for b2 if %s', (_, given) => {
+  expect(waiting(given)).toEqual(['b1'])
+})
+
+test.each<[string, Case]>([
+  ['b2 has met the survivor', { b1: up('b2', true, INCOMPLETE), b2: up('b1', true), ends: { b2: {} } }],
+  ['b2 stays away', { b1: up('b2', false, INCOMPLETE) }],
+  ['the disk of b2 has failed', { b1: up('b2', false, INCOMPLETE), b2: [storageEntry('b1', { verdict, isDetached: true })] }],
+  ['both are incomplete', { b1: up('b2', true, INCOMPLETE), b2: up('b1', true, INCOMPLETE) }],
+  ['both were complete at one fence', { b1: notUp('b2'), b2: notUp('b1') }],
+  ['the resync from b2 has ended', { b1: up('b2', true), ends: { b1: LOST_TARGET }, fences: { b1: 1, b2: 3 } }],
+  ['b2 is not fenced', { b1: up('b2', true, INCOMPLETE), b2: up('b1', true), fences: { b1: 3 } }],
+  ['the survivor has no disk', { b1: up('b2', true, INCOMPLETE), disk: 'Diskless' }],
+])('no replica waits if %s', (_, given) => {
+  expect(waiting(given)).toEqual([])
+})
