@@ -33,6 +33,9 @@ const isBehind = (disk: string | undefined): boolean => disk === 'Outdated' || d
 
 const isResync = (replication: string | undefined): boolean => replication === 'SyncSource' || replication === 'SyncTarget'
 
+/** A resync that ran at the start of a handshake may be paused at its end. */
+const isTarget = (replication: string | undefined): boolean => replication === 'SyncTarget' || replication === 'PausedSyncT'
+
 /** The handshake of the next attach erases marks, as that of a connection does. */
 const isDetaching = (was: string | undefined, disk: string | undefined): boolean =>
   disk === 'Diskless' && was !== undefined && was !== 'Diskless' && was !== 'DUnknown'
@@ -177,11 +180,11 @@ export class SignalDetector {
   #followSources(followed: Followed, known: Fields, fields: Event['fields']): void {
     const [replication, markedKib] = [fields.get('replication'), Number(fields.get('out-of-sync'))]
     if (replication === undefined) return
-    if (known.delete('is-needed') && markedKib > 0) this.#signal(followed, 'resyncAbandoned')
+    if (replication !== 'SyncTarget' && known.delete('is-needed') && markedKib > 0) this.#signal(followed, 'resyncAbandoned')
     if (replication !== 'WFBitMapT' || !(markedKib < Number(known.get('out-of-sync')))) return
     for (const { devices } of followed.peers.values()) {
       const source = devices.get(fields.get('volume') ?? '')
-      if (source !== known && source?.get('replication') === 'SyncTarget') source.set('is-needed', 'yes')
+      if (source !== known && source && isTarget(source.get('replication'))) source.set('is-needed', 'yes')
     }
   }
 }

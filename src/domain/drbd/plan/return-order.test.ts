@@ -18,33 +18,44 @@ interface Case {
   readonly ends?: Readonly<Record<string, End>>
   readonly fences?: Readonly<Record<string, number>>
   readonly disk?: 'Diskless'
+  readonly heardForMs?: number
 }
 
-/** The nodes that the survivor a1 keeps out. */
-function waiting({ b1, b2, ends, fences = { b1: 3, b2: 3 }, disk }: Case): readonly string[] {
+/** The nodes that report, and that the survivor a1 keeps out. */
+function waiting({ b1, b2, ends, fences = { b1: 3, b2: 3 }, disk, heardForMs = 0 }: Case): readonly string[] {
   const resource = volumeWith({ b1: AWAY, b2: AWAY, ...ends }, disk && { disk })
-  const facts = { resource, fenceOf: (node: string) => fences[node], reportOf: (node: string) => ({ b1, b2 })[node] }
-  return resource.connections.filter((one) => awaitsSource(facts, one)).map(({ peer }) => peer)
+  const reportOf = (node: string) => ({ b1, b2 })[node]
+  const facts = { resource, fenceOf: (node: string) => fences[node], reportOf, heardForMs: () => heardForMs }
+  return resource.connections.filter((one) => reportOf(one.peer) && awaitsSource(facts, one)).map(({ peer }) => peer)
 }
+
+const RESYNCING = { b1: up('b2', true, INCOMPLETE), b2: up('b1', true) }
+const EARLIER = { b1: 1, b2: 3 }
 
 test.each<[string, Case]>([
-  ['it resyncs from b2, even if the agent of b2 is silent', { b1: up('b2', true, INCOMPLETE) }],
-  ['it is incomplete, and could meet b2 at any moment', { b1: up('b2', false, INCOMPLETE), b2: notUp('b1') }],
-  ['it was a resync target, and has not brought the volume up', { b1: notUp('b2'), ends: { b1: LOST_TARGET } }],
-  ['it was fenced earlier, and has not met b2', { b1: up('b2', false), b2: up('b1', false), fences: { b1: 1, b2: 3 } }],
+  ['it resyncs from b2, even if the agent of b2 is silent', { b1: RESYNCING.b1, heardForMs: Infinity }],
+  ['b2 has not received the bitmap of the survivor', { ...RESYNCING, ends: { b2: { replicationState: 'WFBitMapS' } } }],
+  ['it is incomplete, and could meet b2 at any moment', { b1: up('b2', false, INCOMPLETE), b2: up('b1', false) }],
+  ['it has not brought the volume up', { b1: notUp('b2') }],
+  ['it was fenced earlier, and has just met b2', { b1: up('b2', true), b2: up('b1', true), fences: EARLIER }],
+  [
+    'its agent is of 0.3.0, and DRBD knows it as incomplete',
+    { b1: [storageEntry('b2', { verdict, isOwnUpToDate: false })], ends: { b1: LOST_TARGET } },
+  ],
 ])('b1 waits for b2 if %s', (_, given) => {
   expect(waiting(given)).toEqual(['b1'])
 })
 
 test.each<[string, Case]>([
-  ['b2 has met the survivor', { b1: up('b2', true, INCOMPLETE), b2: up('b1', true), ends: { b2: {} } }],
+  ['b2 has met the survivor', { ...RESYNCING, ends: { b2: {} } }],
   ['b2 stays away', { b1: up('b2', false, INCOMPLETE) }],
+  ['b2 has reached nobody for four minutes', { b1: up('b2', false, INCOMPLETE), b2: up('b1', false), heardForMs: 240_000 }],
   ['the disk of b2 has failed', { b1: up('b2', false, INCOMPLETE), b2: [storageEntry('b1', { verdict, isDetached: true })] }],
-  ['both are incomplete', { b1: up('b2', true, INCOMPLETE), b2: up('b1', true, INCOMPLETE) }],
-  ['both were complete at one fence', { b1: notUp('b2'), b2: notUp('b1') }],
-  ['the resync from b2 has ended', { b1: up('b2', true), ends: { b1: LOST_TARGET }, fences: { b1: 1, b2: 3 } }],
-  ['b2 is not fenced', { b1: up('b2', true, INCOMPLETE), b2: up('b1', true), fences: { b1: 3 } }],
-  ['the survivor has no disk', { b1: up('b2', true, INCOMPLETE), disk: 'Diskless' }],
+  ['both are incomplete', { ...RESYNCING, b2: up('b1', true, INCOMPLETE) }],
+  ['both were complete at one fence', { b1: up('b2', true), b2: up('b1', true) }],
+  ['the resync from b2 has ended', { b1: up('b2', true), ends: { b1: LOST_TARGET }, fences: EARLIER }],
+  ['b2 is not fenced', { ...RESYNCING, fences: { b1: 3 } }],
+  ['the survivor has no disk', { ...RESYNCING, disk: 'Diskless' }],
 ])('no replica waits if %s', (_, given) => {
   expect(waiting(given)).toEqual([])
 })

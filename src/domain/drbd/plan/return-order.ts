@@ -7,27 +7,40 @@
  */
 import type { StorageEntry } from '../../../consensus/wire/storage-report.ts'
 import { type Connection, hasDisk, isComplete, isDisklessPeer, type Resource } from '../model.ts'
+import { MAX_SOURCE_WAIT_MS } from '../times.ts'
 
 export interface ReturnFacts {
   readonly resource: Resource
   /** The epoch of the node's present fence, if it is fenced. */
   readonly fenceOf: (node: string) => number | undefined
   readonly reportOf: (node: string) => readonly StorageEntry[] | undefined
+  /** For how long the node has reported in this epoch. */
+  readonly heardForMs: (node: string) => number
 }
 
+/** It stays a resync source until it has received the survivor's bitmap. */
+const isUncompared = ({ volumes }: Connection): boolean =>
+  volumes.some(({ replicationState }) => replicationState === 'Off' || replicationState === 'WFBitMapS')
+
 /** Whether a survivor keeps this fenced replica out, because it may be resyncing from another one that is still away. */
-export function awaitsSource({ resource, fenceOf, reportOf }: ReturnFacts, target: Connection): boolean {
+export function awaitsSource({ resource, fenceOf, reportOf, heardForMs }: ReturnFacts, target: Connection): boolean {
   if (!isComplete(resource) || isDisklessPeer(target) || target.connectionState === 'Connected') return false
-  // A volume that is not up yet has no verdict.
-  const isUp = (node: string): boolean => reportOf(node)?.[0]?.verdict !== undefined
-  const isIncomplete = (one: Connection): boolean =>
-    isUp(one.peer) ? reportOf(one.peer)?.[0]?.repair?.isIncomplete === true : hasDisk(one, 'Inconsistent')
+  const endOf = ({ peer }: Connection): StorageEntry | undefined => reportOf(peer)?.[0]
+  // A volume that is not up yet has no verdict, and an agent of 0.3.0 does not report an incomplete disk.
+  const isIncomplete = (one: Connection): boolean => {
+    const { verdict, repair, isOwnUpToDate = false } = endOf(one) ?? {}
+    return verdict && repair ? repair.isIncomplete === true : hasDisk(one, 'Inconsistent') && !isOwnUpToDate
+  }
   const recencyOf = (one: Connection): number => (isIncomplete(one) ? 0 : (fenceOf(one.peer) ?? 0))
   return resource.connections.some((source) => {
-    if (source.connectionState === 'Connected' || isDisklessPeer(source) || recencyOf(source) <= recencyOf(target)) return false
-    if (reportOf(target.peer)?.some(({ peer, isConnected }) => peer === source.peer && isConnected)) return isIncomplete(target)
-    // They could meet at any moment. Nodes that boot together bring their volumes up in any order.
-    const [end] = reportOf(source.peer) ?? []
-    return !isUp(target.peer) || (end !== undefined && end.isDetached !== true)
+    if (source === target || isDisklessPeer(source) || fenceOf(source.peer) === undefined || !isUncompared(source)) return false
+    // It cannot connect yet anyway, and only its next report shows its disk.
+    if (endOf(target)?.verdict === undefined) return true
+    if (recencyOf(source) <= recencyOf(target)) return false
+    const haveMet = reportOf(target.peer)?.some(({ peer, isConnected }) => peer === source.peer && isConnected) === true
+    if (haveMet && isIncomplete(target)) return true
+    // Their resync could begin at any moment, and the source should be back soon.
+    const isNear = endOf(source) !== undefined && endOf(source)?.isDetached !== true
+    return isNear && Math.min(heardForMs(source.peer), heardForMs(target.peer)) < MAX_SOURCE_WAIT_MS
   })
 }

@@ -161,10 +161,10 @@ function isTooEarly(facts: PlanFacts, membership: Membership, resource: Resource
   const [self, lost] = [state.self.node, connectionTo(resource, node)]
   if (lost === undefined) return false
   const fenceOf = (peer: string) => (fenced.has(peer) ? memberOf(membership, peer as NodeId)?.lastFence : undefined)
-  if (formatOf(membership) >= FORMAT_WITH_VERDICTS && awaitsSource({ resource, fenceOf, reportOf }, lost)) return true
-  // A takeover that waits for a proof may get it only from the node's return.
-  const sinceMs = Math.max(learnedAtMs, facts.firstReports?.get(node)?.receivedAtMs ?? -Infinity)
-  if (nowMs - sinceMs >= MAX_GENERATION_WAIT_MS || !isStillCurrent(saved.verdict, membership, self)) return false
+  const heardForMs = (peer: string): number => nowMs - Math.max(learnedAtMs, facts.firstReports?.get(peer)?.receivedAtMs ?? -Infinity)
+  if (formatOf(membership) >= FORMAT_WITH_VERDICTS && awaitsSource({ resource, fenceOf, reportOf, heardForMs }, lost)) return true
+  // The time does not count from the fence, because the takeover may get its proof only with the node's return.
+  if (heardForMs(node) >= MAX_GENERATION_WAIT_MS || !isStillCurrent(saved.verdict, membership, self)) return false
   const statedFreezeMode = statedPeers(saved, membership)
   return awaitsGeneration(
     { resource: withoutOwnPromotion(facts, resource), self, memory, fenced, statedFreezeMode, reportOf },
