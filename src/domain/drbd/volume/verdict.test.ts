@@ -339,7 +339,12 @@ describe('a lost resync target that could reach a third replica', () => {
   test('needs no confirmation only if another node was the only writer', () => {
     const memories = [memoryWith('b2'), memoryWith(), memoryWith('b1'), memoryWith('b1', 'b2')]
     expect(memories.map((memory) => kindOf(memory))).toEqual(['current', 'unknown', 'unknown', 'unknown'])
-    expect(memories.map((memory) => survivesLossOf(resource, memory, 'b1'))).toEqual([true, false, false, false])
+  })
+
+  test('counts as safe to lose only while it is connected', () => {
+    const away = memoryWith('b2')
+    const connected = new Map([...away].map(([peer, known]) => [peer, { ...known, lostAtMs: undefined }]))
+    expect([connected, away].map((memory) => survivesLossOf(resource, memory, 'b1'))).toEqual([true, false])
   })
 
   test('is still a doubt if it kept its permit for long after the loss', () => {

@@ -306,6 +306,7 @@ export function survivesLossOf(resource: Resource, memory: ReplicaMemory | undef
   if (known === undefined) return connections.some((one) => one.peer === peer && isDisklessPeer(one))
   const replicas = connections.filter((one) => !isDisklessPeer(one))
   const isOnlyTarget = replicas.length === 1 && replicas[0]?.peer === peer && isIncompletePeer(replicas[0])
-  if (role === 'Primary' || isOnlyTarget || wasTargetOfAnotherWriter(resource, memory, peer)) return isTrusted(known)
+  const isOtherTarget = known.lostAtMs === undefined && wasTargetOfAnotherWriter(resource, memory, peer)
+  if (role === 'Primary' || isOnlyTarget || isOtherTarget) return isTrusted(known)
   return known.confirmation === 'confirmed' && (known.lostAtMs === undefined || known.hasPeerFreezeMode === true)
 }
