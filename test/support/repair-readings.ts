@@ -8,8 +8,6 @@ export type End = Partial<Omit<Connection, 'volumes'> & PeerVolume>
 
 export const AWAY: End = { connectionState: 'Connecting', peerRole: 'Unknown', replicationState: 'Off', peerDiskState: 'DUnknown' }
 export const WRITER: End = { peerRole: 'Primary', peerDiskState: 'Diskless', isPeerClient: true }
-/** A writer without data that holds requests. */
-export const STRANDED = { suspended: { user: false, noData: true, fencing: false, quorum: false }, unansweredAtKib: 0 } as const
 
 const NODES = ['a1', 'b1', 'a2', 'b2']
 

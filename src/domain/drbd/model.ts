@@ -140,8 +140,10 @@ export interface Resource {
   readonly suspended: Suspended
   /** After `secondary --force` until the last opener has closed the device: somebody still holds it open. */
   readonly forceIoFailures: boolean
-  /** Set while requests wait on a device that has no UpToDate disk: how much the resource has sent and received. */
-  readonly unansweredAtKib?: number
+  /** It has no UpToDate data, and holds requests that it accepted before that. */
+  readonly hasStrandedRequests?: true
+  /** Set while it has no disk, and holds a request that waits for no peer: how much it has sent. */
+  readonly heldAtKib?: number
   readonly volumes: readonly Volume[]
   readonly connections: readonly Connection[]
   /** How often events2 reported a local disk as Inconsistent. */
@@ -222,8 +224,8 @@ export const isPausedHere = ({ volumes }: Connection): boolean =>
 
 export const isResyncTarget = ({ connections }: Resource): boolean => connections.some(isResyncSource)
 
-/** It has no UpToDate data, and holds requests that it accepted before that. */
-export const hasStrandedRequests = ({ suspended, unansweredAtKib }: Resource): boolean => suspended.noData && unansweredAtKib !== undefined
+/** See volume/hanging-writes.ts. */
+export const holdsRequest = ({ heldAtKib }: Resource): boolean => heldAtKib !== undefined
 
 /** The peer is a Primary without a working disk, by design or not. */
 export const isWriterWithoutDisk = (connection: Connection): boolean => connection.peerRole === 'Primary' && hasDisk(connection, 'Diskless')

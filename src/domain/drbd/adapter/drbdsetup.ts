@@ -6,7 +6,7 @@ import type { DrbdCommand } from '../commands.ts'
 import { withCounters } from './counters.ts'
 import { CommandRunner } from './execute.ts'
 import { EventFollower } from './follower.ts'
-import { connectionTo, isConnectedUpToDate, isSameData, named, type Resource, reusing } from '../model.ts'
+import { connectionTo, holdsRequest, isAllConnected, isConnectedUpToDate, isSameData, named, type Resource, reusing } from '../model.ts'
 import { Namespaces } from './namespaces.ts'
 import { NewConnections } from './new-connections.ts'
 import { RepeatedAnswer } from './repeated.ts'
@@ -339,9 +339,7 @@ export class LocalDrbd implements Drbd {
 function confirmedAt(nowMs: number, snapshot: DrbdSnapshot, readEveryMs: number): KnownDrbd | undefined {
   if (snapshot.kind !== 'known' || snapshot.problems.length > 0) return undefined
   const isRecent = nowMs - snapshot.readAtMs < 2 * readEveryMs && nowMs - snapshot.shownAtMs < optionsEveryMs(readEveryMs)
-  const isHealthy = snapshot.resources.every(({ connections }) =>
-    connections.every(({ connectionState }) => connectionState === 'Connected'),
-  )
+  const isHealthy = snapshot.resources.every((resource) => isAllConnected(resource) && !holdsRequest(resource))
   return isRecent && isHealthy ? { ...snapshot, readAtMs: nowMs } : undefined
 }
 
@@ -367,7 +365,7 @@ const stateOf = (resource: Resource | undefined): string | undefined =>
 const isSameState = (a: Resource, b: Resource | undefined): boolean => a === b || stateOf(a) === stateOf(b)
 
 /** The same without the requests in flight, which differ in most readings of a busy volume. */
-const settingOf = (resource: Resource): string | undefined => stateOf(resource)?.replaceAll(/,"unansweredAtKib":\d+/g, '')
+const settingOf = (resource: Resource): string | undefined => stateOf(resource)?.replaceAll(/,"heldAtKib":\d+/g, '')
 
 const isSameSetting = (a: Resource, b: Resource): boolean => a === b || settingOf(a) === settingOf(b)
 

@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { ChangeDetector, parseEvent } from './events2.ts'
-import { DrbdInputError, hasStrandedRequests } from '../model.ts'
+import { DrbdInputError } from '../model.ts'
 import { parseShow } from './show.ts'
 import { parseStatus } from './status.ts'
 
@@ -18,10 +18,10 @@ const AT = '2026-11-23T06:32:36.365594+00:00'
 
 describe('status', () => {
   test('requests are stranded only if they are pending while the resource has no data', () => {
-    const frozen = fixture('frozen-primary.status-9.22.txt').replace('"disk-state": "UpToDate"', '"disk-state": "Inconsistent"')
+    const frozen = fixture('frozen-primary.status-9.22.txt')
     const withoutData = frozen.replace('"suspended-no-data": false', '"suspended-no-data": true')
     const texts = [frozen, withoutData, withoutData.replace('"upper-pending": 4', '"upper-pending": 0')]
-    expect(texts.map((text) => parseStatus(text).some(hasStrandedRequests))).toEqual([false, true, false])
+    expect(texts.map((text) => parseStatus(text)[0]?.hasStrandedRequests)).toEqual([undefined, true, undefined])
   })
 
   test('parses to the same model for drbd-utils 9.22 and 9.34', () => {

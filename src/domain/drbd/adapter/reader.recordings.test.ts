@@ -24,12 +24,12 @@ describe('the recordings', () => {
       return answer.parse(starts.map((start) => bytes.subarray(start, start + chunkBytes)))
     }
     for (const file of statusFiles) {
-      const text = readFileSync(file, 'utf8').replace(/("upper-pending": *)\d+/g, (_, key: string) => `${key}0`)
+      const text = readFileSync(file, 'utf8').replace(/("(?:upper-)?pending": *)\d+/g, (_, key: string) => `${key}0`)
       const parsed = parse(text)
       expect(parsed, file).toEqual(parseStatus(text))
       expect(
         parse(
-          text.replace(/("(?:written|sent|pending)": *)/g, (key) => `${key}7`),
+          text.replace(/("(?:written|sent|lower-pending)": *)/g, (key) => `${key}7`),
           37,
         ),
         file,
@@ -39,14 +39,23 @@ describe('the recordings', () => {
     }
   })
 
-  test('show a request that waits for the peers, and whether data still flows', () => {
+  test('show a request that waits for no peer, and whether writes still flow', () => {
     const answer = repeatedStatus()
-    const idle = drbdFixture('hanging-write.a2.status').replace(/"(received|sent)":\d+/g, '"$1":0')
-    const unansweredAt = (pending: number, sent: number) => {
-      const text = idle.replace('"upper-pending":1', `"upper-pending":${pending}`).replace('"sent":0', `"sent":${sent}`)
-      return answer.parse([Buffer.from(text)])[0]?.unansweredAtKib
+    const idle = drbdFixture('hanging-write.a2.status').replace(/"sent":\d+/g, '"sent":0')
+    const heldAt = (requests: number, atPeer: number, sent: number) => {
+      const text = idle
+        .replace('"upper-pending":1', `"upper-pending":${requests}`)
+        .replace('"pending":0', `"pending":${atPeer}`)
+        .replace('"sent":0', `"sent":${sent}`)
+      return answer.parse([Buffer.from(text)])[0]?.heldAtKib
     }
-    expect([unansweredAt(0, 4), unansweredAt(1, 8), unansweredAt(1, 12), unansweredAt(0, 12)]).toEqual([undefined, 8, 12, undefined])
+    expect([heldAt(0, 0, 4), heldAt(1, 0, 8), heldAt(1, 0, 12), heldAt(2, 1, 12), heldAt(1, 1, 12)]).toEqual([
+      undefined,
+      8,
+      12,
+      12,
+      undefined,
+    ])
   })
 
   test('are all present', () => {

@@ -5,6 +5,7 @@ import {
   type Connection,
   connectionStates,
   diskStates,
+  holdsRequest,
   type PeerVolume,
   replicationStates,
   type Resource,
@@ -24,14 +25,12 @@ export function parseStatus(text: string): readonly Resource[] {
   return refuseTwins('status', 'the resource name', resources, ({ name }) => name).toSorted((a, b) => (a.name < b.name ? -1 : 1))
 }
 
-/** The counters that change with each read or write. The model needs the traffic only while a request waits for the peers. */
-const IO_COUNTERS = /"(?:read|written|received|sent|(?:al|bm)-writes|(?:lower-)?pending|unacked|(?:ap|rs)-in-flight)": *\d+/g
-
-const isUnanswered = ({ unansweredAtKib }: Resource): boolean => unansweredAtKib !== undefined
+/** The counters that change with each read or write. The model needs only `sent`, and only while a request is held. */
+const IO_COUNTERS = /"(?:read|written|received|sent|(?:al|bm)-writes|lower-pending|unacked|(?:ap|rs)-in-flight)": *\d+/g
 
 /** `parseStatus` for repeated readings. It returns the same list if only counters changed that the model does not need. */
 export const repeatedStatus = (): RepeatedAnswer<readonly Resource[]> =>
-  new RepeatedAnswer(parseStatus, { ignored: IO_COUNTERS, unless: (resources) => resources.some(isUnanswered) })
+  new RepeatedAnswer(parseStatus, { ignored: IO_COUNTERS, unless: (resources) => resources.some(holdsRequest) })
 
 function readResource(json: JsonReader): Resource {
   const suspended = {
@@ -43,6 +42,8 @@ function readResource(json: JsonReader): Resource {
   const devices = json.allObjects('devices')
   const volumes = refuseTwins('status', `${json.path}.devices`, devices.map(readVolume), ({ volume }) => volume)
   const connections = json.allObjects('connections').map(readConnection)
+  const diskless = devices.filter((device) => device.oneOf('disk-state', diskStates) === 'Diskless')
+  const peerDevices = diskless.length === 0 ? [] : json.allObjects('connections').flatMap((one) => one.allObjects('peer_devices'))
   refuseTwins('status', `${json.path}.connections`, connections, ({ peerNodeId }) => peerNodeId)
   refuseTwins('status', `${json.path}.connections`, connections, ({ peer }) => peer)
   return {
@@ -50,21 +51,14 @@ function readResource(json: JsonReader): Resource {
     role: json.oneOf('role', roles),
     suspended,
     forceIoFailures: json.has('force-io-failures') && json.boolean('force-io-failures'),
-    ...(devices.some(waitsForPeers) && { unansweredAtKib: trafficKib(json) }),
+    ...(suspended.noData && total(devices, 'upper-pending') > 0 && { hasStrandedRequests: true }),
+    ...(total(diskless, 'upper-pending') > total(peerDevices, 'pending') && { heldAtKib: total(peerDevices, 'sent') }),
     volumes: volumes.toSorted(byVolume),
     connections: connections.toSorted(byPeerNodeId),
   }
 }
 
-/** A peer's `pending` would not do: DRBD also holds a write that every peer has answered (../volume/hanging-writes.ts). */
-const waitsForPeers = (device: JsonReader): boolean =>
-  (device.statistic('upper-pending') ?? 0) > 0 && device.oneOf('disk-state', diskStates) !== 'UpToDate'
-
-const trafficKib = (resource: JsonReader): number =>
-  resource
-    .allObjects('connections')
-    .flatMap((connection) => connection.allObjects('peer_devices'))
-    .reduce((sum, one) => sum + (one.statistic('sent') ?? 0) + (one.statistic('received') ?? 0), 0)
+const total = (objects: readonly JsonReader[], key: string): number => objects.reduce((sum, one) => sum + (one.statistic(key) ?? 0), 0)
 
 const readVolume = (json: JsonReader): Volume => ({
   volume: json.number('volume'),

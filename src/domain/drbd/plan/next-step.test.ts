@@ -8,7 +8,7 @@ import { Volume } from '../runtime/volume.ts'
 import { nextStep } from './next-step.ts'
 import { ownEntries } from '../volume/report.ts'
 import { beforeCommand } from '../volume/saved-volume.ts'
-import { AWAY, STRANDED, volumeWith, WRITER } from '../../../../test/support/repair-readings.ts'
+import { AWAY, volumeWith, WRITER } from '../../../../test/support/repair-readings.ts'
 
 /** a1 and b1 have replicas, and b2 is the tie-breaker. */
 const secondary = recordedStatus('tie-breaker-1-healthy')
@@ -138,7 +138,7 @@ test('a takeover thaws its writer only after the other replica has outlasted a p
 })
 
 test('a resync target with stranded writes is demoted once its pods are killed, and not before', () => {
-  const stranded = volumeWith({ b1: AWAY }, { role: 'Primary', disk: 'Inconsistent', ...STRANDED })
+  const stranded = { ...volumeWith({ b1: AWAY }, { role: 'Primary', disk: 'Inconsistent' }), hasStrandedRequests: true as const }
   const facts = planFactsOf(first, keptAfter(stranded))
   expect([planned({ ...facts, isKilled: true }, stranded), planned(facts, stranded)]).toEqual([
     `secondary --force ${stranded.name}`,

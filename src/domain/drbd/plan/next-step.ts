@@ -6,16 +6,7 @@ import { targetState } from './connections.ts'
 import type { KnownDrbd } from '../adapter/drbdsetup.ts'
 import { planStayer } from './leaving.ts'
 import { planLoser } from './loser.ts'
-import {
-  type Connection,
-  hasStrandedRequests,
-  isConnectedUpToDate,
-  isConsistent,
-  isDiskless,
-  isDisklessPeer,
-  named,
-  type Resource,
-} from '../model.ts'
+import { type Connection, isConnectedUpToDate, isConsistent, isDiskless, isDisklessPeer, named, type Resource } from '../model.ts'
 import {
   mayLoseMore,
   planRemoval,
@@ -40,7 +31,7 @@ export function nextStep(facts: PlanFacts, snapshot: KnownDrbd, resource: Resour
   if (state.process.broken) return { kind: 'wait', reason: 'this agent has an internal error and must be restarted' }
   if (!membership || !isReliable(state)) return { kind: 'wait', reason: 'the current membership is not saved yet' }
   // A killed task keeps the device open until its write returns. That write would also block the next resync.
-  if (facts.isKilled && resource.role === 'Primary' && hasStrandedRequests(resource))
+  if (facts.isKilled && resource.role === 'Primary' && resource.hasStrandedRequests)
     return {
       kind: 'run',
       command: { kind: 'secondary-force', resource: resource.name },

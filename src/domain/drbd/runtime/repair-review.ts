@@ -8,7 +8,6 @@ import { nextProgress } from '../volume/resync-progress.ts'
 import type { SavedVolume } from '../volume/saved-volume.ts'
 import { nextDiffering, nextStalls } from '../volume/stalls.ts'
 import { repairAsJson } from '../volume/state-file-repair.ts'
-import { nextUnanswered } from '../volume/hanging-writes.ts'
 import { accusationIn, endTo, nextSuspicion } from '../volume/suspicion.ts'
 import type { UpVolume } from './volume.ts'
 import type { Volumes } from './volumes.ts'
@@ -81,7 +80,6 @@ export function reviewRepair(volume: UpVolume, volumes: Volumes, facts: RepairFa
   Object.assign(volume, { suspects, overruled, stalls, previous: resource, resync })
   const priority = suspects.size === 0 ? undefined : writerPriority(volume, facts)
   if (priority !== volume.priority) volumes.outdate(Object.assign(volume, { priority }))
-  volume.unanswered = nextUnanswered(volume.unanswered, resource, nowMs)
   if (resource.role !== 'Primary') volume.lastWriting = undefined
   else if (isWriting(resource)) volume.lastWriting = resource
 }

@@ -9,6 +9,7 @@ import type { Env } from '../../env.ts'
 import type { KnownDrbd } from '../adapter/drbdsetup.ts'
 import { type FreezeJudgement, isFreezing, judgeFreezeMode } from '../volume/freeze-mode.ts'
 import { frozenWriter, nextKill } from '../volume/frozen-writers.ts'
+import { nextHeldWrite } from '../volume/hanging-writes.ts'
 import { isSameMemory, remember } from '../volume/memory.ts'
 import { type Connection, isAllConnected, isSameData } from '../model.ts'
 import { keepStatements, steadyAfter } from '../volume/freeze-statements.ts'
@@ -89,6 +90,7 @@ export class VolumeReview {
     const { unlocked, verdict, memory: before = new Map() } = saved
     const readAtMs = readAtMsOf(snapshot, name)
     volume.steadySinceMs = steadyAfter(volume.steadySinceMs, resource, shown, unlocked, readAtMs)
+    volume.heldWrite = nextHeldWrite(volume.heldWrite, resource, readAtMs)
     const memory = remember(before, {
       resource,
       shown,

@@ -10,15 +10,7 @@
  */
 import { isFreezing, staysFrozen } from './freeze-mode.ts'
 import type { ReplicaMemory } from './memory.ts'
-import {
-  type Connection,
-  type ConnectionState,
-  hasDisk,
-  hasStrandedRequests,
-  isDisklessPeer,
-  isKnownBehind,
-  type Resource,
-} from '../model.ts'
+import { type Connection, type ConnectionState, hasDisk, isDisklessPeer, isKnownBehind, type Resource } from '../model.ts'
 import type { ShownResource } from '../adapter/show.ts'
 
 /** A Primary that must not write until these replicas return, or until this agent may continue without them. */
@@ -73,7 +65,7 @@ const CLEANED_UP: ReadonlySet<ConnectionState> = new Set(['StandAlone', 'Unconne
 
 export function nextKill(before: Kill, resource: Resource): Kill {
   const isTarget = hasDisk(resource, 'Inconsistent') || hasDisk(resource, 'Outdated')
-  if (!hasStrandedRequests(resource) || !isTarget) return before === 'due' ? before : undefined
+  if (resource.hasStrandedRequests !== true || !isTarget) return before === 'due' ? before : undefined
   // DRBD retries reads, and stops counting them once it has cleaned up the lost connection.
   return before ?? (resource.connections.every((one) => isDisklessPeer(one) || CLEANED_UP.has(one.connectionState)) ? 'due' : undefined)
 }

@@ -6,16 +6,16 @@
 import type { Resource } from '../model.ts'
 import { HANGING_AFTER_MS } from '../times.ts'
 
-/** Since when a writer has waited for answers without sending or receiving any data. */
-export interface Unanswered {
-  readonly trafficKib: number
+/** Since when every reading has shown a request that waits for no peer, and no new write. Reads may continue meanwhile. */
+export interface HeldWrite {
+  readonly sentKib: number
   readonly sinceMs: number
   readonly isHanging: boolean
 }
 
-export function nextUnanswered(before: Unanswered | undefined, resource: Resource, nowMs: number): Unanswered | undefined {
-  const trafficKib = resource.unansweredAtKib
-  if (trafficKib === undefined) return undefined
-  const sinceMs = before?.trafficKib === trafficKib ? before.sinceMs : nowMs
-  return { trafficKib, sinceMs, isHanging: nowMs - sinceMs >= HANGING_AFTER_MS }
+/** @param readAtMs one reading never shows a hang, however long it is kept */
+export function nextHeldWrite(before: HeldWrite | undefined, { heldAtKib: sentKib }: Resource, readAtMs: number): HeldWrite | undefined {
+  if (sentKib === undefined) return undefined
+  const sinceMs = before?.sentKib === sentKib ? before.sinceMs : readAtMs
+  return { sentKib, sinceMs, isHanging: readAtMs - sinceMs >= HANGING_AFTER_MS }
 }

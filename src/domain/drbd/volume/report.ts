@@ -20,7 +20,7 @@ import type { ShownResource } from '../adapter/show.ts'
 import { survivesLossOf } from './verdict.ts'
 import { statedPeers } from './freeze-statements.ts'
 import { FORMAT_WITH_VERDICTS, isSettled } from './saved-verdicts.ts'
-import type { Unanswered } from './hanging-writes.ts'
+import type { HeldWrite } from './hanging-writes.ts'
 import type { SavedVolume } from './saved-volume.ts'
 
 export interface OwnReplica {
@@ -32,7 +32,7 @@ export interface OwnReplica {
   /** Its suspicion is on the disk, so its peers may drop their accusations. */
   readonly isSuspicionSaved?: boolean
   readonly overruled?: readonly string[]
-  readonly unanswered?: Unanswered | undefined
+  readonly heldWrite?: HeldWrite | undefined
   readonly priority?: number | undefined
   readonly resync?: (NonNullable<StorageEntry['resync']> & { readonly source: string }) | undefined
 }
@@ -140,9 +140,9 @@ function hasSkipped({ resource, saved }: OwnReplica, peer: string, connection: C
 }
 
 function repairFields(replica: OwnReplica, peer: string, connection: Connection | undefined): Pick<StorageEntry, 'repair' | 'resync'> {
-  const { resource, saved, isSuspicionSaved = false, resync, unanswered, overruled, priority = 0 } = replica
+  const { resource, saved, isSuspicionSaved = false, resync, heldWrite, overruled, priority = 0 } = replica
   // The requests of a frozen writer wait for no fault of the peer.
-  const waiting = resource.suspended.fencing ? undefined : unanswered
+  const waiting = resource.suspended.fencing ? undefined : heldWrite
   const accusation = saved.accused?.get(peer)
   const isInSync = connection !== undefined && isConnectedUpToDate(connection)
   const repair: StorageEntry['repair'] = {

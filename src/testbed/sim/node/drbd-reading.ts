@@ -108,7 +108,8 @@ function resourceOf(world: World, mesh: Mesh, side: MeshSide, earlier: Earlier |
       quorum: side.isPrimary && !isQuorate,
     },
     forceIoFailures: false,
-    ...((hasDoomedWrite(mesh, side) || awaitsConfirmation(mesh, side)) && { unansweredAtKib: 0 }),
+    ...(hasDoomedWrite(mesh, side) && { hasStrandedRequests: true }),
+    ...(awaitsConfirmation(mesh, side) && { heldAtKib: 0 }),
     resyncs: side.resyncs,
     volumes: [{ volume: 0, minor: mesh.minor, diskState, isClient, hasQuorum: isQuorate }],
     connections: side.ends.map((end) => {
