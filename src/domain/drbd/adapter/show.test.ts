@@ -18,6 +18,15 @@ test('reads every path of a connection', () => {
   ])
 })
 
+test('reads the paths that drbdsetup 9.34 prints', () => {
+  const text = drbdFixture('resync-without-replication.show')
+  const pathsIn = (one: string) => parseShow(one)[0]?.connections[0]?.paths
+  const remote = { address: '127.0.2.1', port: 7000 }
+  expect(pathsIn(text)).toEqual([{ local: { address: '127.0.1.2', port: 7000 }, remote }])
+  const linkLocal = text.replace('"127.0.1.2","port":7000,"family":"ipv4"', '"fe80::2%eth0","port":7000,"family":"ipv6"')
+  expect(pathsIn(linkLocal)).toEqual([{ local: { address: 'fe80::2', port: 7000 }, remote }])
+})
+
 test('warns while DRBD 9.3 resyncs without replication', () => {
   const resource = recordedStatus('missed-by-diskless-writer.a1')
   const warns = (text: string) =>

@@ -70,9 +70,11 @@ function readPaths(json: JsonReader): readonly Path[] {
   })
 }
 
-/** `ipv4 10.0.0.1:7000` or `ipv6 [fd00::1]:7000`. */
+/** drbdsetup 9.22 prints `ipv4 10.0.0.1:7000` or `ipv6 [fd00::1]:7000`. Newer versions print the three parts as an object. */
 function readEndpoint(path: JsonReader, key: string): Endpoint | undefined {
-  const [, address, port] = /^ipv[46] \[?([\da-f.:]+)(?:%[^\]]+)?\]?:(\d+)$/.exec(optionalText(path, `_${key}`) ?? '') ?? []
+  const parts = path.hasObject(key) && path.object(key).has('address') ? path.object(key) : undefined
+  const text = parts ? `${parts.text('family')} ${parts.text('address')}:${parts.number('port')}` : optionalText(path, `_${key}`)
+  const [, address, port] = /^ipv[46] \[?([\da-f.:]+)(?:%[^\]]+)?\]?:(\d+)$/.exec(text ?? '') ?? []
   return address === undefined ? undefined : { address, port: Number(port) }
 }
 

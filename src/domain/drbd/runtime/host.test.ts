@@ -111,6 +111,17 @@ test('reports a namespace that it cannot find, and a firewall that does not work
   await until(() => expect(host.facts()).toEqual({ network: 'unreachable', firewallProblem: 'false exited with 1: ' }))
 })
 
+test('reports that nothing can be blocked if no connection has a known address', () => {
+  const host = new DrbdHost({
+    drbd: { hostProc: '/nonexistent', procDrbd: '/nonexistent', nft: 'true' },
+    stateDirectory: '',
+    isDryRun: true,
+  })
+  const shown = snapshot.shown.map((one) => ({ ...one, connections: one.connections.map((connection) => ({ ...connection, paths: [] })) }))
+  review(host, { ...snapshot, shown }, planFactsOf(first, keptAfter(resource)))
+  expect(host.facts().firewallProblem).toBe('drbdsetup shows no IP address for any connection')
+})
+
 test('a hold relies on the firewall only if that works, and DRBD is not in a pod network', () => {
   expect([{ network: 'host' }, { network: 'pod' }, { firewallProblem: 'drbd.nft is off' }].map(hasFirewall)).toEqual([true, false, false])
 })
