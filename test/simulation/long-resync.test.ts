@@ -161,6 +161,22 @@ describe('with three replicas, a VM on a resync target', () => {
   })
 })
 
+test('a short cut does not outdate a complete replica that is connected to a resync target', async () => {
+  const volumes = Array.from({ length: 6 }, () => ({ home: 'b2', replicas: ['a1', 'a2', 'b1'] }))
+  const site = await siteOf(volumes, { hasReconnectRaces: true })
+  await replaceDisk(site, 'a1')
+  site.apply({ kind: 'cut', from: 'a', to: 'b', isOneWay: false })
+  await site.wait(2_500)
+  site.apply({ kind: 'heal' })
+  const outdated = new Set<Mesh>()
+  for (let waitedMs = 0; waitedMs < 20_000; waitedMs += 500) {
+    await site.wait(500)
+    for (const volume of site.world.volumes) if (volume.sides.some(({ disk }) => disk === 'Outdated')) outdated.add(volume)
+  }
+  expect([outdated.size, countOf(site, 'drbd copy-all'), site.suspects]).toEqual([0, 0, []])
+  expect(site.harm([])).toMatchObject({ violations: [], down: 0 })
+})
+
 describe('a room that is lost while one of its two replicas resyncs from the other', () => {
   const CUT = { kind: 'cut', from: 'a', to: 'b', isOneWay: false } as const
   async function resyncingSite(): Promise<Site> {

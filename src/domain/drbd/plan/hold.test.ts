@@ -150,6 +150,16 @@ describe.each(['Inconsistent', 'Attaching'] as const)('a replica that is %s', (d
     expect(peers).toEqual(['a2'])
   })
 
+  test('keeps it out until it has the complete replica that is connected here, although it has a third one', () => {
+    const heldIf = (toA1: boolean, a1: End) => {
+      const ends = [storageEntry('a3', { isPrimary: true }), storageEntry('a1', { isPrimary: true, isConnected: toA1 })]
+      const reportOf = (peer: string) => (peer === 'a2' ? { ends, receivedAtMs: 2_000 } : undefined)
+      return [...heldPeers({ ...facts, resource: cutOff({ disk }, { a1 }), reportOf })]
+    }
+    expect([heldIf(false, {}), heldIf(false, { peerDiskState: 'Consistent' })]).toEqual([['a2'], ['a2']])
+    expect([heldIf(true, {}), heldIf(false, AWAY), heldIf(false, { peerDiskState: 'Outdated' })]).toEqual([[], [], []])
+  })
+
   test('admits it if it has a suspect replica, which DRBD calls UpToDate', () => {
     expect(held('a1', { isOwnUpToDate: false }, 2_000, {})).toEqual([])
   })

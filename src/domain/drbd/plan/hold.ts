@@ -7,6 +7,7 @@
  *   the last replica        a diskless writer     a power loss erases the marks of its last writes; one disconnect saves them
  *   an incomplete replica   a diskless writer     the writer starts a data generation that no complete replica has, and refuses all of them
  *   an Outdated replica     a diskless writer     the same, if another replica is complete
+ *   either of these two     a diskless writer     DRBD outdates a complete replica that is connected to this one, and not to the writer
  *   a diskless writer       a rebooted replica    the same; that replica's agent may start after DRBD has connected
  */
 import type { StorageEntry } from '../../../consensus/wire/storage-report.ts'
@@ -101,6 +102,10 @@ export function heldPeers(facts: HoldFacts): ReadonlySet<string> {
   }
   const isServed = ({ peer: writer }: Connection): boolean => {
     const endsOf = (node: string): readonly StorageEntry[] => endsSince(facts, writer, node) ?? []
+    const reaches = (node: string, other: string): boolean => endsOf(node).some((end) => end.peer === other && end.isConnected)
+    const isLeftOut = (one: Connection): boolean =>
+      one.connectionState === 'Connected' && isComplete(one) && !reaches(one.peer, writer) && !reaches(writer, one.peer)
+    if (connections.some((one) => mayHold(facts, one) && isLeftOut(one))) return false
     // DRBD may have outdated every replica, and only the writer's connection then ends that.
     if (hasDisk(resource, 'Outdated')) {
       const complete = connections
