@@ -95,7 +95,8 @@ test('a resync is also abandoned if it was paused during that handshake', () => 
     of(3, 'replication:PausedSyncT out-of-sync:3072') + of(0, 'out-of-sync:3600') + of(0, 'replication:WFBitMapT out-of-sync:0')
   const isAbandoned = (end: string) => signalsIn('marked-copy', handshake + end)['b1']?.includes('resyncAbandoned')
   const finished = of(3, 'replication:SyncTarget out-of-sync:3072') + of(3, 'replication:Established out-of-sync:0')
-  expect([of(3, 'replication:Established out-of-sync:3072'), finished].map(isAbandoned)).toEqual([true, false])
+  const ends = [of(3, 'replication:Established out-of-sync:3072'), of(3, 'replication:Established'), finished]
+  expect(ends.map(isAbandoned)).toEqual([true, true, false])
 })
 
 test('a resync of no block is no copy', () => {

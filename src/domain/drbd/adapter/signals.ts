@@ -178,7 +178,8 @@ export class SignalDetector {
 
   /** A second source can replace this node's marks for it by too few of its own. Only the running resync then knows what is missing. */
   #followSources(followed: Followed, known: Fields, fields: Event['fields']): void {
-    const [replication, markedKib] = [fields.get('replication'), Number(fields.get('out-of-sync'))]
+    // An event has no statistics if they are unchanged.
+    const [replication, markedKib] = [fields.get('replication'), Number(fields.get('out-of-sync') ?? known.get('out-of-sync'))]
     if (replication === undefined) return
     if (replication !== 'SyncTarget' && known.delete('is-needed') && markedKib > 0) this.#signal(followed, 'resyncAbandoned')
     if (replication !== 'WFBitMapT' || !(markedKib < Number(known.get('out-of-sync')))) return

@@ -30,10 +30,12 @@ function waiting({ b1, b2, ends, fences = { b1: 3, b2: 3 }, disk, heardForMs = 0
 }
 
 const RESYNCING = { b1: up('b2', true, INCOMPLETE), b2: up('b1', true) }
+const UNSERVED = { ...RESYNCING.b1[0], isPeerUpToDate: false }
 const EARLIER = { b1: 1, b2: 3 }
 
 test.each<[string, Case]>([
   ['it resyncs from b2, even if the agent of b2 is silent', { b1: RESYNCING.b1, heardForMs: Infinity }],
+  ['it resyncs from b2, which is Outdated', { b1: [{ ...UNSERVED, resync: { leftKib: 8 } }] }],
   ['b2 has not received the bitmap of the survivor', { ...RESYNCING, ends: { b2: { replicationState: 'WFBitMapS' } } }],
   ['it is incomplete, and could meet b2 at any moment', { b1: up('b2', false, INCOMPLETE), b2: up('b1', false) }],
   ['it has not brought the volume up', { b1: notUp('b2') }],
@@ -49,6 +51,7 @@ test.each<[string, Case]>([
 test.each<[string, Case]>([
   ['b2 has met the survivor', { ...RESYNCING, ends: { b2: {} } }],
   ['b2 stays away', { b1: up('b2', false, INCOMPLETE) }],
+  ['b2 has no agent, and no disk to resync from', { b1: [UNSERVED] }],
   ['b2 has reached nobody for four minutes', { b1: up('b2', false, INCOMPLETE), b2: up('b1', false), heardForMs: 240_000 }],
   ['the disk of b2 has failed', { b1: up('b2', false, INCOMPLETE), b2: [storageEntry('b1', { verdict, isDetached: true })] }],
   ['both are incomplete', { ...RESYNCING, b2: up('b1', true, INCOMPLETE) }],

@@ -37,8 +37,9 @@ export function awaitsSource({ resource, fenceOf, reportOf, heardForMs }: Return
     // It cannot connect yet anyway, and only its next report shows its disk.
     if (endOf(target)?.verdict === undefined) return true
     if (recencyOf(source) <= recencyOf(target)) return false
-    const haveMet = reportOf(target.peer)?.some(({ peer, isConnected }) => peer === source.peer && isConnected) === true
-    if (haveMet && isIncomplete(target)) return true
+    const end = reportOf(target.peer)?.find(({ peer }) => peer === source.peer)
+    const canResync = end?.isConnected === true && (end.isPeerUpToDate || end.resync !== undefined)
+    if (canResync && isIncomplete(target)) return true
     // Their resync could begin at any moment, and the source should be back soon.
     const isNear = endOf(source) !== undefined && endOf(source)?.isDetached !== true
     return isNear && Math.min(heardForMs(source.peer), heardForMs(target.peer)) < MAX_SOURCE_WAIT_MS

@@ -38,6 +38,12 @@ describe('a replica becomes suspect', () => {
     expect([next(undefined, target, {}, ['a1']), next(undefined, target)]).toEqual(['full', undefined])
   })
 
+  test('in full if a resync was abandoned, unless a full copy has begun since', () => {
+    const after = (before: Suspicion | undefined, fullCopyBegan?: number) =>
+      next(before, { ...healthy, signals: { resyncAbandoned: 3, fullCopyBegan, last: 4 } })
+    expect([after(undefined), after(marks), after(copying, 2), after(undefined, 4)]).toEqual(['full', 'full', 'full', 'copying'])
+  })
+
   test('if it returns from its fence with writes that no survivor has, and no resync follows', () => {
     const previous = volumeWith({ a1: { ...AWAY, outOfSyncKib: 8 } })
     const back = (a1: End, fenced = 'b1') => next(undefined, volumeWith({ a1 }), { previous, isFenced: (node) => node === fenced })

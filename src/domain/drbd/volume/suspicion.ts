@@ -13,7 +13,7 @@
  *                  and another replica could serve that Primary
  *   none           it is Outdated and reaches the writer, and no resync begins          marks
  *   none           it returns from a fence with marks, and no resync follows             marks, or full if they are erased
- *   none           a second source erased its marks, and the running resync stopped      full
+ *   any            a second source erased its marks, and the running resync stopped      full
  *   none           a peer accuses it, and marks cover the fault                          marks
  *   none, marks    a peer accuses it, and marks do not cover the fault                   full
  *   any            DRBD resyncs it from a suspect replica                                full
@@ -99,7 +99,8 @@ export function nextSuspicion(
     isNew(one.signals?.resyncedFrom, reading) ||
     (before?.kind === 'copying' && one.volumes.some(({ replicationState }) => replicationState === 'SyncTarget') && markedKib(one) > 0)
   if (resource.connections.some((one) => isCopiedFrom(one) && isSuspect(one.peer))) return FULL
-  const copied = resource.signals?.fullCopyBegan
+  const { fullCopyBegan: copied, resyncAbandoned } = resource.signals ?? {}
+  if (isNew(resyncAbandoned, reading) && resyncAbandoned > (copied ?? 0)) return FULL
   const known = before ?? arising(reading, isSuspect)
   const state = known && isNew(copied, reading) ? ({ kind: 'copying', signal: copied, sinceMs: nowMs } as const) : known
   if (state === undefined) return undefined
