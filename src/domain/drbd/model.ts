@@ -214,6 +214,10 @@ export const hasDisk = ({ volumes }: Resource | Connection, state: DiskState): b
 /** DRBD knows of no write that the disk lacks. After a boot or the loss of a Primary, it is Consistent. */
 export const isComplete = (end: Resource | Connection): boolean => hasDisk(end, 'UpToDate') || hasDisk(end, 'Consistent')
 
+/** DRBD reads from this peer if its option allows that, or may do so as soon as it connects. */
+export const mayServeReads = (connection: Connection): boolean =>
+  isConnectedUpToDate(connection) || (connection.connectionState === 'Connecting' && !hasDisk(connection, 'Inconsistent'))
+
 /** This node is the target of a resync from the peer, which may be paused. */
 export const isResyncSource = ({ volumes }: Connection): boolean =>
   volumes.some(({ replicationState }) => replicationState === 'SyncTarget' || replicationState === 'PausedSyncT')

@@ -66,8 +66,10 @@ test('a command that changes an option is answered with the new option', async (
   expect(calls().map((call) => call.split(' ', 2).join(' '))).toEqual([`net-options ${name}`, `status ${name}`, `show ${name}`])
 })
 
-test('each reading shows whether an adjust has turned reads from a suspect replica on again', async () => {
-  const { folder, drbd, calls, name } = await start({ count: 32 })
+test.each(['Connected', 'Connecting'])('each reading shows whether an adjust lets a %s suspect be read again', async (state) => {
+  const { folder, volumes, drbd, calls, name } = await start({ count: 32 })
+  if (state === 'Connecting') volumes.losePeer([name])
+  await until(() => expect(JSON.stringify(drbd.snapshot())).toContain(`"${state}"`))
   const file = join(folder, 'show', name)
   const readsAfter = async (isOn: boolean, read: () => Promise<unknown>) => {
     writeFileSync(file, readFileSync(file, 'utf8').replace(/(?<="allow-remote-read": )\w+/, String(isOn)))

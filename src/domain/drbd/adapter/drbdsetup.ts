@@ -6,7 +6,7 @@ import type { DrbdCommand } from '../commands.ts'
 import { withCounters } from './counters.ts'
 import { CommandRunner } from './execute.ts'
 import { EventFollower } from './follower.ts'
-import { connectionTo, holdsRequest, isAllConnected, isConnectedUpToDate, isSameData, named, type Resource, reusing } from '../model.ts'
+import { connectionTo, holdsRequest, isAllConnected, isSameData, mayServeReads, named, type Resource, reusing } from '../model.ts'
 import { Namespaces } from './namespaces.ts'
 import { NewConnections } from './new-connections.ts'
 import { RepeatedAnswer } from './repeated.ts'
@@ -345,8 +345,7 @@ function confirmedAt(nowMs: number, snapshot: DrbdSnapshot, readEveryMs: number)
 
 const hasUnreadPeer = (resource: Resource, shown: ShownResource | undefined): boolean =>
   resource.connections.some(
-    (one) =>
-      isConnectedUpToDate(one) && shown?.connections.some(({ peer, allowRemoteRead }) => peer === one.peer && allowRemoteRead === false),
+    (one) => mayServeReads(one) && shown?.connections.some(({ peer, allowRemoteRead }) => peer === one.peer && allowRemoteRead === false),
   )
 
 /** Replaces some entries of a list. Returns the list itself if they are equal. */
