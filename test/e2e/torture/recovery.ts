@@ -100,9 +100,10 @@ function judgeVolume(site: Site, volume: Volume, problem: string | undefined): r
   return [{ kind: 'no recovery', atMs: isRunning ? disks.beganAtMs : wroteAtMs(site, volume), text }]
 }
 
+const wakeFile = ({ directory }: Site, { name }: Volume): string => wakeFileOf(join(directory, HISTORY_FILE), name)
+
 /** @returns what is still wrong when the patience ends */
 async function untilRecovered(site: Site, print: (line: string) => void): Promise<readonly Failure[]> {
-  const wakeFile = ({ name }: Volume): string => wakeFileOf(join(site.directory, HISTORY_FILE), name)
   const startedAtMs = monotonicMs()
   let [activeAtMs, printedAtMs, spedUpAtMs] = [startedAtMs, startedAtMs, startedAtMs]
   let lastResyncs = ''
@@ -120,14 +121,14 @@ async function untilRecovered(site: Site, print: (line: string) => void): Promis
     }
     const leftMs = activeAtMs + stretched(PATIENCE_MS) - nowMs
     // A write can make DRBD repair what it would otherwise miss, so idle writers sleep for as long as possible.
-    for (const volume of VOLUMES) if (!problems.has(volume) || leftMs < stretched(4 * RUNNING_MS)) writeFileSync(wakeFile(volume), '')
+    for (const volume of VOLUMES) if (!problems.has(volume) || leftMs < stretched(4 * RUNNING_MS)) writeFileSync(wakeFile(site, volume), '')
     const failures: readonly Failure[] = [
       ...VOLUMES.flatMap((volume) => judgeVolume(site, volume, problems.get(volume)).map((one) => ({ ...one, volume: volume.name }))),
       ...[...doubted.keys()].map((volume) => ({ kind: 'lasting alarm' as const, atMs: nowMs, text: 'an agent doubts a replica', volume })),
       ...fencedNodes(site).map((node) => ({ kind: 'no recovery' as const, atMs: nowMs, text: 'it is still fenced', volume: node })),
     ]
     if (failures.length === 0 || leftMs < 0) {
-      for (const volume of VOLUMES) rmSync(wakeFile(volume), { force: true })
+      for (const volume of VOLUMES) rmSync(wakeFile(site, volume), { force: true })
       return failures
     }
     if (nowMs - printedAtMs < 30_000) continue
@@ -142,6 +143,8 @@ async function intervene(site: Site, { volume: name, kind }: Failure): Promise<v
   if (kind === 'lasting alarm') return settleDoubt(site, volume)
   if (site.linstor.isMigrating(name)) {
     await endMigration(site, volume)
+    // An idle VM would look frozen.
+    writeFileSync(wakeFile(site, volume), '')
     await sleep(stretched(CHOICE_MS), undefined, { signal: site.signal })
     if (isWriting(site, volume) && !(await drbdProblems(site)).has(volume)) return undefined
   }
