@@ -6,6 +6,7 @@ import { writesIn } from '../../src/testbed/sim/world/writes.ts'
 import { Site, type SitePlan } from '../bench/site-life/site.ts'
 
 const HOUR_MS = 3_600_000
+const STORAGE_PATH = 1
 
 async function siteOf(volumes: readonly VolumePlan[], change: Partial<SitePlan> = {}): Promise<Site> {
   const times = { rebootMs: [20_000, 20_000], watchdogMs: 5_000, fullCopyMs: HOUR_MS } as const
@@ -175,6 +176,34 @@ test('a short cut does not outdate a complete replica that is connected to a res
   }
   expect([outdated.size, countOf(site, 'drbd copy-all'), site.suspects]).toEqual([0, 0, []])
   expect(site.harm([])).toMatchObject({ violations: [], down: 0 })
+})
+
+describe.each([
+  ['two', ['a1', 'b1']],
+  ['three', ['a1', 'a2', 'b1']],
+])('with %s replicas, the source of a resync stays Consistent after the loss of its writer', (_, replicas) => {
+  async function resyncingSite(): Promise<Site> {
+    const site = await siteOf([{ home: 'b2', replicas }], { hasReconnectRaces: true, paths: 2 })
+    await replaceDisk(site, 'a1')
+    site.beginEvent()
+    return site
+  }
+
+  test('but the VM restarts when its node loses power', async () => {
+    const site = await resyncingSite()
+    site.apply({ kind: 'power-off', target: 'b2' })
+    await site.wait(70_000)
+    expect([countOf(site, 'drbd copy-all'), site.suspects, site.harm([])]).toMatchObject([0, [], { violations: [], down: 0 }])
+  })
+
+  test('but the VM resumes after a short cut', async () => {
+    const site = await resyncingSite()
+    for (const to of replicas) site.apply({ kind: 'cut', from: 'b2', to, isOneWay: false, path: STORAGE_PATH })
+    await site.wait(3_000)
+    site.apply({ kind: 'heal' })
+    await site.wait(15_000)
+    expect([countOf(site, 'drbd copy-all'), site.harm([])]).toMatchObject([0, { violations: [], down: 0, killed: 0 }])
+  })
 })
 
 describe('a room that is lost while one of its two replicas resyncs from the other', () => {

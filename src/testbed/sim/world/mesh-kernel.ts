@@ -55,6 +55,7 @@ export function turnMesh(mesh: Mesh, events: MeshEvents): void {
       side.isAsking = false
       mesh.changes += 1
     }
+    for (const end of side.ends) if (end.owesReconciliation === true) settleSource(mesh, side, end)
     const isWhole = side.ends.every((end) => end.connection === 'Connected' || !end.isLocked || end.isPeerOutdated)
     if (isWhole) side.isThawedAlone = false
     // As recorded, it continues alone on a peer's disk.
@@ -64,6 +65,12 @@ export function turnMesh(mesh: Mesh, events: MeshEvents): void {
     side.isThawedAlone = !isWhole
     mesh.changes += 1
   }
+}
+
+function settleSource(mesh: Mesh, side: MeshSide, end: MeshEnd): void {
+  if (end.connection === 'Connected' && end.isPeerIncomplete && !linkedPeers(mesh, side).some(({ isPrimary }) => isPrimary)) return
+  end.owesReconciliation = false
+  mesh.changes += 1
 }
 
 const isSilent = (end: MeshEnd): boolean => end.connection === 'Connected' && end.silentSinceMs !== Infinity
@@ -128,6 +135,8 @@ const looksUpToDate = (peer: MeshSide | undefined): boolean => peer?.disk === 'U
 
 /** Two replicas of one generation clear their marks when one of them loses the writer. */
 function loseWriter(mesh: Mesh, side: MeshSide): void {
+  const isSource = side.disk === 'UpToDate' && !side.isPrimary
+  for (const end of side.ends) end.owesReconciliation = isSource && end.connection === 'Connected' && end.isPeerIncomplete
   for (const peer of linkedPeers(mesh, side)) {
     if (peer.disk === 'Diskless' || side.disk === 'Diskless') continue
     signal(mesh, peer, 'disturbed')

@@ -1,0 +1,43 @@
+/** b1 resyncs a1, and has lost the diskless writer a2 at one second. */
+import { expect, test } from 'vitest'
+import { AWAY, type End, volumeWith, WRITER } from '../../../../test/support/repair-readings.ts'
+import { remembered } from '../../../../test/support/survivor-views.ts'
+import { UNDECIDED_AFTER_MS } from '../times.ts'
+import type { PeerMemory } from '../volume/memory.ts'
+import { planUndecidedSource } from './undecided-source.ts'
+
+interface Case {
+  readonly disk?: 'UpToDate' | 'Consistent'
+  readonly a1?: End
+  readonly connectedAtMs?: number
+  readonly writer?: Partial<PeerMemory>
+  readonly nowMs?: number
+}
+
+const TARGET: End = { peerDiskState: 'Inconsistent', replicationState: 'SyncSource' }
+
+function commandFor({ disk = 'Consistent', a1 = TARGET, connectedAtMs = 0, writer, nowMs = 1_000 + UNDECIDED_AFTER_MS }: Case) {
+  const memory = new Map([
+    ...remembered(['a1'], { lostAtMs: undefined, connectedAtMs }),
+    ...remembered(['a2'], { lostAtMs: 1_000, primaryInEpoch: 3, ...writer }),
+  ])
+  return planUndecidedSource(volumeWith({ a1, a2: { ...WRITER, ...AWAY } }, { disk }), memory, nowMs)?.command
+}
+
+test.each<[string, Case]>([
+  ['its resync runs', {}],
+  ['its resync is paused', { a1: { ...TARGET, replicationState: 'PausedSyncS' } }],
+  ['the writer was lost before this agent started', { connectedAtMs: -Infinity, writer: { lostAtMs: -Infinity } }],
+])('a Consistent source disconnects the target if %s', (_, given) => {
+  expect(commandFor(given)).toMatchObject({ kind: 'disconnect-force', peer: 'a1' })
+})
+
+test.each<[string, Case]>([
+  ['DRBD has decided', { disk: 'UpToDate' }],
+  ['the target may be lost too', { nowMs: 999 + UNDECIDED_AFTER_MS }],
+  ['the target has connected since the loss', { connectedAtMs: 1_001 }],
+  ['the other replica is complete', { a1: {} }],
+  ['the lost node was not writing', { writer: { primaryInEpoch: undefined } }],
+])('nothing is disconnected if %s', (_, given) => {
+  expect(commandFor(given)).toBeUndefined()
+})

@@ -1,0 +1,34 @@
+/**
+ * Lets a resync source become UpToDate again after the loss of its Primary (docs/protocol/suspect-replicas.md, "Stalled resyncs"). Pure.
+ *
+ * DRBD 9.3.3 calls it Consistent until it has begun a new resync to each connected replica, or that connection has ended. A resync that
+ * is running already would so delay a failover, or the return of the writer, for hours.
+ */
+import type { NextStep } from '../commands.ts'
+import { type Connection, hasDisk, isConsistent, type Resource } from '../model.ts'
+import { UNDECIDED_AFTER_MS } from '../times.ts'
+import type { ReplicaMemory } from '../volume/memory.ts'
+
+/** The agent connects the target again (connections.ts), and the resync continues. Each connection is ended only once. */
+export function planUndecidedSource(
+  resource: Resource,
+  memory: ReplicaMemory | undefined,
+  nowMs: number,
+): Extract<NextStep, { kind: 'run' }> | undefined {
+  if (resource.role !== 'Secondary' || !isConsistent(resource)) return undefined
+  const losses = [...(memory?.values() ?? [])].flatMap(({ primaryInEpoch, lostAtMs }) =>
+    primaryInEpoch !== undefined && lostAtMs !== undefined && nowMs - lostAtMs >= UNDECIDED_AFTER_MS ? [lostAtMs] : [],
+  )
+  const isOlderTarget = (one: Connection): boolean =>
+    one.connectionState === 'Connected' &&
+    hasDisk(one, 'Inconsistent') &&
+    losses.some((lostAtMs) => (memory?.get(one.peer)?.connectedAtMs ?? -Infinity) <= lostAtMs)
+  const target = resource.connections.find(isOlderTarget)
+  if (target === undefined) return undefined
+  const { peer, peerNodeId } = target
+  return {
+    kind: 'run',
+    command: { kind: 'disconnect-force', resource: resource.name, peer, peerNodeId },
+    why: `DRBD keeps this replica Consistent until its resync to ${peer} stops`,
+  }
+}
