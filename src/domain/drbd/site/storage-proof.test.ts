@@ -136,13 +136,15 @@ describe('a fence is not finished', () => {
   test('while a survivor’s writer is frozen for its nodes, and gives that survivor’s reason', () => {
     const text = 'drbdsetup resume-io failed (20): open(/var/lock/drbd-147-1001): Read-only file system'
     expect(frozenVolumes(facts([], { a2: [frozen] }, noted(text)), lost)).toEqual([
-      `volume pvc-1 on a2: its writer has been frozen since b1 was lost (a2: ${text})`,
+      { resource: 'pvc-1', reason: `volume pvc-1 on a2: its writer has been frozen since b1 was lost (a2: ${text})` },
     ])
     expect(frozenVolumes(facts([frozen]), lost)).toHaveLength(1)
   })
 
   test('while a survivor does not report its volumes', () => {
-    expect(frozenVolumes(facts([], { a2: undefined }), lost)).toEqual(['a2 has not yet reported whether its volumes are frozen'])
+    expect(frozenVolumes(facts([], { a2: undefined }), lost)).toEqual([
+      { reason: 'a2 has not yet reported whether its volumes are frozen' },
+    ])
   })
 
   test('only for a frozen Primary that lost one of its nodes', () => {

@@ -169,21 +169,24 @@ function notesOn({ membership, notes }: StorageFacts, resource: string): string 
 }
 
 /** Writers that are still frozen for these nodes, which keeps their fence open. A survivor without a report may have one. */
-export function frozenVolumes(facts: StorageFacts, lost: readonly NodeId[]): readonly string[] {
+export function frozenVolumes(
+  facts: StorageFacts,
+  lost: readonly NodeId[],
+): readonly { readonly reason: string; readonly resource?: string }[] {
   if (lost.length === 0) return []
   const { entriesOf, silent } = survey(facts)
   const { membership } = facts
   const unknown = silent
     .filter((node) => memberOf(membership, node)?.isInMaintenance !== true)
-    .map((node) => `${node} has not yet reported whether its volumes are frozen`)
+    .map((node) => ({ reason: `${node} has not yet reported whether its volumes are frozen` }))
   const isAway = ({ peer, isConnected }: StorageEntry): boolean => !isConnected && lost.some((node) => node === peer)
   const frozen = [...entriesOf].flatMap(([node, entries]) =>
     entries
       .filter((entry) => entry.isPrimary && entry.isFrozen && isAway(entry))
-      .map(
-        ({ resource, peer }) =>
-          `volume ${resource} on ${node}: its writer has been frozen since ${peer} was lost${notesOn(facts, resource)}`,
-      ),
+      .map(({ resource, peer }) => ({
+        resource,
+        reason: `volume ${resource} on ${node}: its writer has been frozen since ${peer} was lost${notesOn(facts, resource)}`,
+      })),
   )
   return [...frozen, ...unknown]
 }

@@ -32,8 +32,8 @@ export interface VolumeName {
   readonly handle: string
 }
 
-/** Describes the survivors' volumes that are, or may be, frozen because these nodes were lost. */
-export type FrozenVolumes = (lost: readonly NodeId[]) => readonly string[]
+/** Describes the survivors' volumes that are, or may be, frozen because these nodes were lost. A silent survivor names no resource. */
+export type FrozenVolumes = (lost: readonly NodeId[]) => readonly { readonly reason: string; readonly resource?: string }[]
 
 /**
  * Whether the survivors have an UpToDate replica of every volume (P4). `note` says what could not be checked. `isPending` means that

@@ -66,16 +66,29 @@ test('a control pod that tolerates the fence is named as the cause of a stall', 
     owner: { kind: 'ReplicaSet', name: 'linstor-csi-controller', uid: 'set' },
     tolerations: [{ operator: 'Exists' }],
   })
-  const { operator } = afterTenSeconds(exampleInput({ snapshot: { pods: [controller] }, frozenVolumes: () => ['something is stuck'] }))
+  const { operator } = afterTenSeconds(
+    exampleInput({ snapshot: { pods: [controller] }, frozenVolumes: () => [{ reason: 'something is stuck' }] }),
+  )
   expect(operator.waitingFor).toContain('apps/linstor-csi-controller-x was not moved: it tolerates every taint')
 })
 
 test('an agent that is still thawing volumes needs no operator', () => {
-  const input = exampleInput({ frozenVolumes: () => ['one is frozen', 'two is frozen'] })
+  const input = exampleInput({ frozenVolumes: () => [{ reason: 'one is frozen' }, { reason: 'two is frozen' }] })
   const sinceMs = new Map([...planFailover(input).subjects].map((subject) => [subject, input.nowMs]))
   const later = { ...input, nowMs: input.nowMs + LATER_MS, sinceMs }
   expect(planFailover(later).status.phase).toBe('NeedsOperator')
-  expect(planFailover({ ...later, frozenVolumes: () => ['two is frozen'] }).status.operator.next).toBe('')
+  expect(planFailover({ ...later, frozenVolumes: () => [{ reason: 'two is frozen' }] }).status.operator.next).toBe('')
+})
+
+test('a frozen writer needs no operator while its thaw waits for a proof that has a date', () => {
+  const reason = 'pvc-1 is frozen'
+  const statusWith = (answer: ProofAnswer) =>
+    afterTenSeconds(
+      exampleInput({ frozenVolumes: () => [{ resource: 'pvc-1', reason }], proofs: { node: () => answer, workload: () => answer } }),
+    )
+  expect(statusWith({ ...never, readyInMs: 40_000 })).toMatchObject({ stuck: [reason], operator: { next: '' } })
+  for (const answer of [never, { isProved: true, proof: { kind: 'storage' } }] as const)
+    expect(statusWith(answer).operator.waitingFor).toBe(reason)
 })
 
 const denied = 'admission webhook "guard.example.com" denied the request'

@@ -23,6 +23,7 @@ export interface Standstill {
   readonly overtaken: ReadonlyMap<string, string>
   /** Nodes whose kubelet still has a volume to release. */
   readonly unreleased: readonly string[]
+  /** Besides frozen volumes. */
   readonly stuck: readonly string[]
 }
 
@@ -182,11 +183,18 @@ function waitNeed(
       reason: `${fullName(refused)}: ${refused.reason}`,
       next: `remove the cause; see kubectl -n ${refused.namespace} describe ${input.snapshot.vmis.has(fullName(refused)) ? 'vmi' : 'vm'} ${refused.name}`,
     }
-  const [reason] = stuck
+  const frozen = input.frozenVolumes(committed.nodes).filter(({ resource }) => resource === undefined || !awaitsProof(input, resource))
+  const reason = frozen[0]?.reason ?? stuck[0]
   // The wait begins anew with each thawed volume, because its agent is then still working.
-  const subject = `stuck ${input.frozenVolumes(committed.nodes).length}`
-  return reason !== undefined && isOld(subject) ? needOfStuck(reason, committed.id, verdicts) : undefined
+  return reason !== undefined && isOld(`stuck ${frozen.length}`) ? needOfStuck(reason, committed.id, verdicts) : undefined
 }
+
+/** Without the `storage` proof, as after the loss of a resync target, the thaw waits for another. That wait has a known end. */
+const awaitsProof = ({ committed, proofs }: PlanInput, resource: string): boolean =>
+  committed.nodes.some((node) => {
+    const answer = proofs.workload(node, [resource])
+    return !answer.isProved && answer.readyInMs !== undefined
+  })
 
 /** A controller that stays in the lost room is the likely cause of whatever is stuck. */
 function needOfStuck(reason: string, fence: string, verdicts: readonly PodVerdict[]): Problem {

@@ -68,9 +68,10 @@ export function nextStatus(input: PlanInput, parts: StatusParts, ageMs: AgeMs): 
   })
   const held = workloads.filter((workload) => workload.state === 'held').length + refusals.deletes.length
   const waiting = verdicts.filter((verdict) => verdict.kind === 'waiting' || verdict.kind === 'blocked').length
-  const stalled = [...frozenVolumes(committed.nodes), ...endangered(input, verdicts), ...stuckThings(verdicts, parts.volumeAttachments)]
+  const stalled = [...endangered(input, verdicts), ...stuckThings(verdicts, parts.volumeAttachments)]
   const need = operatorNeed(input, { ...parts, stuck: stalled }, refusals, ageMs)
   const stuck = [
+    ...frozenVolumes(committed.nodes).map(({ reason }) => reason),
     ...stalled,
     ...refusals.taints.map(({ node, taint, reason }) => `node ${node} cannot be tainted with ${taint}: ${reason}`),
     ...refusals.deletes.map(({ pod, reason }) => `pod ${fullName(pod)} cannot be deleted: ${reason}`),

@@ -215,7 +215,7 @@ describe('a plan', () => {
 
   test('does not finish while a surviving writer is frozen', () => {
     const reason = 'volume pvc-1 on a1: its writer stands still since b1 was lost'
-    const frozenVolumes = (lost: readonly string[]): readonly string[] => (lost.join() === 'b1,b2' ? [reason] : [])
+    const frozenVolumes = (lost: readonly string[]) => (lost.join() === 'b1,b2' ? [{ reason }] : [])
     const settled = { nowMs: 2_000, sinceMs: new Map([['settled', 0]]) }
     const input = exampleInput({ snapshot: { nodes: new Map() }, frozenVolumes, ...settled })
     expect(planFailover(input).status).toMatchObject({ phase: 'Waiting', stuck: [reason], finishedAt: '' })
