@@ -80,7 +80,7 @@ export const DETACH_MS = 60_000
 /** How long no end may show a mark. More than DRBD's delay in marking a write, plus a reading; the replica cannot take over meanwhile. */
 export const SUSPICION_SETTLE_MS = 3_000
 /** How long a resync source may be Consistent after the loss of its Primary. More than DRBD needs to notice that the target is lost too. */
-export const UNDECIDED_AFTER_MS = 2_000
+export const MAX_CONSISTENT_SOURCE_MS = 2_000
 /** A write that DRBD has held for this long hangs. More than `drbd.readEveryMs`; with one more reading, less than `SUSPICION_SETTLE_MS`. */
 export const HANGING_AFTER_MS = 1_500
 /** No second copy follows within this time. At least `REPORT_AGE_MS`, because an old report still asks for it; a second fault waits this long. */

@@ -21,7 +21,7 @@ import { planBitmapUuid, planCopy, planOwnReads, planPause, planReads, planRecon
 import { readAtMsOf } from '../adapter/snapshot.ts'
 import type { SurvivorView } from './survivor-view.ts'
 import { doubtAboutData, planPromotion, planSurvivor } from './survivor.ts'
-import { planUndecidedSource } from './undecided-source.ts'
+import { planConsistentSource } from './consistent-source.ts'
 import { judgeReplica } from '../volume/verdict.ts'
 import { leavingNodes } from '../site/reports.ts'
 import { connectionView, holdOf, mayRetry, repairView, type PlanFacts, reportOn, survivorView } from './views.ts'
@@ -49,7 +49,7 @@ export function nextStep(facts: PlanFacts, snapshot: KnownDrbd, resource: Resour
   const repair =
     reads ??
     planHold(resource, holdOf(facts, membership, resource), { memory: saved.memory, hasFirewall, nowMs }) ??
-    planUndecidedSource(resource, saved.memory, nowMs) ??
+    planConsistentSource(resource, saved.memory, nowMs) ??
     planReconnect(view, stalls, nowMs) ??
     (copies && planRetry(resource, refusals, mayConnect, nowMs)) ??
     planPause(view, copies && saved.suspicion?.kind) ??

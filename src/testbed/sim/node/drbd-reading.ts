@@ -10,12 +10,12 @@ import {
   feedOf,
   hasDoomedWrite,
   hasQuorum,
-  isUndecided,
   linkedPeer,
   type Mesh,
   type MeshEnd,
   type MeshSide,
   meshSideOn,
+  staysConsistent,
 } from '../world/mesh.ts'
 import type { SimNode, World } from '../world/world.ts'
 
@@ -97,7 +97,7 @@ function resourceOf(world: World, mesh: Mesh, side: MeshSide, earlier: Earlier |
   const first = earlier?.signals.get(mesh) ?? 0
   const hasSignals = (side.signals.last ?? 0) > first
   const isClient = side.part !== 'replica'
-  const diskState = (side.isAsking && side.disk === 'UpToDate') || isUndecided(side) ? 'Consistent' : side.disk
+  const diskState = (side.isAsking && side.disk === 'UpToDate') || staysConsistent(side) ? 'Consistent' : side.disk
   const isQuorate = hasQuorum(mesh, side)
   return {
     name: mesh.name,
@@ -130,7 +130,7 @@ function connectionOf(world: World, mesh: Mesh, side: MeshSide, end: MeshEnd, ea
   const isKnownBehind = end.isPeerOutdated && !isPeerClient && mesh.hasFencing(side.node, end.peer)
   const whenAway = !isKnownBehind ? 'DUnknown' : end.isPeerIncomplete ? 'Inconsistent' : 'Outdated'
   const lossesAtConnect = lossesAtConnectOf(end)
-  const looksConsistent = end.isStranded === true || isUndecided(seen)
+  const looksConsistent = end.isStranded === true || staysConsistent(seen)
   const peerDiskState = !seen ? whenAway : end.isSkipped && !isPeerClient ? 'Outdated' : looksConsistent ? 'Consistent' : seen.disk
   const replicationState = replicationOf(side, seen, end.isPaused === true || (seen && endTo(seen, side.node))?.isPaused === true)
   const leftMs = replicationState === 'SyncTarget' ? Math.max(0, side.syncedAtMs - world.timeline.nowMs) : 0

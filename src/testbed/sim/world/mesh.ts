@@ -33,7 +33,7 @@ export interface MeshEnd {
   hasUnsavedMarks?: boolean
   /** A Consistent source was promoted during its resync to the peer. DRBD closes the connection when the peer's role changes. */
   isFragile?: boolean
-  /** This replica lost a Primary while it was a resync source of the peer. See `isUndecided`. */
+  /** This replica lost a Primary while it was a resync source of the peer. See `staysConsistent`. */
   owesReconciliation?: boolean
   /** A write was acknowledged here since the peer was last connected and UpToDate. */
   isPassedOver: boolean
@@ -358,14 +358,14 @@ function isPrimaryInReach(mesh: Mesh, side: MeshSide): boolean {
 }
 
 /** Seen on DRBD 9.3.3: such a source shows its disk as Consistent until the resync stops, or a Primary connects. */
-export const isUndecided = (side: MeshSide | undefined): boolean =>
+export const staysConsistent = (side: MeshSide | undefined): boolean =>
   side?.disk === 'UpToDate' && side.ends.some(({ owesReconciliation }) => owesReconciliation)
 
 /** Whether DRBD allows opening the volume for writing. */
 export function mayOpenMesh(mesh: Mesh, node: number): boolean {
   const side = meshSideOn(mesh, node)
   if (!side?.isUp || side.isAsking || !hasQuorum(mesh, side)) return false
-  if (isUndecided(side.disk === 'UpToDate' ? side : feedOf(mesh, side))) return false
+  if (staysConsistent(side.disk === 'UpToDate' ? side : feedOf(mesh, side))) return false
   if (side.ends.some((end) => end.connection !== 'Connected' && end.isLocked && !end.isPeerOutdated)) return false
   // DRBD promotes a Consistent disk only by giving up a peer that is away.
   const isPromotable = side.disk === 'Consistent' && side.ends.some(({ connection }) => connection !== 'Connected')

@@ -2,9 +2,9 @@
 import { expect, test } from 'vitest'
 import { AWAY, type End, volumeWith, WRITER } from '../../../../test/support/repair-readings.ts'
 import { remembered } from '../../../../test/support/survivor-views.ts'
-import { UNDECIDED_AFTER_MS } from '../times.ts'
+import { MAX_CONSISTENT_SOURCE_MS } from '../times.ts'
 import type { PeerMemory } from '../volume/memory.ts'
-import { planUndecidedSource } from './undecided-source.ts'
+import { planConsistentSource } from './consistent-source.ts'
 
 interface Case {
   readonly disk?: 'UpToDate' | 'Consistent'
@@ -16,12 +16,12 @@ interface Case {
 
 const TARGET: End = { peerDiskState: 'Inconsistent', replicationState: 'SyncSource' }
 
-function commandFor({ disk = 'Consistent', a1 = TARGET, connectedAtMs = 0, writer, nowMs = 1_000 + UNDECIDED_AFTER_MS }: Case) {
+function commandFor({ disk = 'Consistent', a1 = TARGET, connectedAtMs = 0, writer, nowMs = 1_000 + MAX_CONSISTENT_SOURCE_MS }: Case) {
   const memory = new Map([
     ...remembered(['a1'], { lostAtMs: undefined, connectedAtMs }),
     ...remembered(['a2'], { lostAtMs: 1_000, primaryInEpoch: 3, ...writer }),
   ])
-  return planUndecidedSource(volumeWith({ a1, a2: { ...WRITER, ...AWAY } }, { disk }), memory, nowMs)?.command
+  return planConsistentSource(volumeWith({ a1, a2: { ...WRITER, ...AWAY } }, { disk }), memory, nowMs)?.command
 }
 
 test.each<[string, Case]>([
@@ -34,7 +34,7 @@ test.each<[string, Case]>([
 
 test.each<[string, Case]>([
   ['DRBD has decided', { disk: 'UpToDate' }],
-  ['the target may be lost too', { nowMs: 999 + UNDECIDED_AFTER_MS }],
+  ['the target may be lost too', { nowMs: 999 + MAX_CONSISTENT_SOURCE_MS }],
   ['the target has connected since the loss', { connectedAtMs: 1_001 }],
   ['the other replica is complete', { a1: {} }],
   ['the lost node was not writing', { writer: { primaryInEpoch: undefined } }],

@@ -6,18 +6,18 @@
  */
 import type { NextStep } from '../commands.ts'
 import { type Connection, hasDisk, isConsistent, type Resource } from '../model.ts'
-import { UNDECIDED_AFTER_MS } from '../times.ts'
+import { MAX_CONSISTENT_SOURCE_MS } from '../times.ts'
 import type { ReplicaMemory } from '../volume/memory.ts'
 
 /** The agent connects the target again (connections.ts), and the resync continues. Each connection is ended only once. */
-export function planUndecidedSource(
+export function planConsistentSource(
   resource: Resource,
   memory: ReplicaMemory | undefined,
   nowMs: number,
 ): Extract<NextStep, { kind: 'run' }> | undefined {
   if (resource.role !== 'Secondary' || !isConsistent(resource)) return undefined
   const losses = [...(memory?.values() ?? [])].flatMap(({ primaryInEpoch, lostAtMs }) =>
-    primaryInEpoch !== undefined && lostAtMs !== undefined && nowMs - lostAtMs >= UNDECIDED_AFTER_MS ? [lostAtMs] : [],
+    primaryInEpoch !== undefined && lostAtMs !== undefined && nowMs - lostAtMs >= MAX_CONSISTENT_SOURCE_MS ? [lostAtMs] : [],
   )
   const isOlderTarget = (one: Connection): boolean =>
     one.connectionState === 'Connected' &&
