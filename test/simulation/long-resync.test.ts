@@ -196,6 +196,15 @@ describe.each([
     expect([countOf(site, 'drbd copy-all'), site.suspects, site.harm([])]).toMatchObject([0, [], { violations: [], down: 0 }])
   })
 
+  test('but the VM restarts although the agent of the source missed that loss', async () => {
+    const site = await resyncingSite()
+    site.apply({ kind: 'install', target: 'b1', backMs: 4_000 })
+    await site.wait(1_000)
+    site.apply({ kind: 'power-off', target: 'b2' })
+    await site.wait(70_000)
+    expect(site.harm([])).toMatchObject({ violations: [], down: 0 })
+  })
+
   test('but the VM resumes after a short cut', async () => {
     const site = await resyncingSite()
     for (const to of replicas) site.apply({ kind: 'cut', from: 'b2', to, isOneWay: false, path: STORAGE_PATH })

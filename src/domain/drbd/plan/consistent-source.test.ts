@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest'
 import { AWAY, type End, volumeWith, WRITER } from '../../../../test/support/repair-readings.ts'
 import { remembered } from '../../../../test/support/survivor-views.ts'
-import { MAX_CONSISTENT_SOURCE_MS } from '../times.ts'
+import { MAX_CONSISTENT_SOURCE_MS, STALLED_AFTER_MS } from '../times.ts'
 import type { PeerMemory } from '../volume/memory.ts'
 import { planConsistentSource } from './consistent-source.ts'
 
@@ -15,25 +15,32 @@ interface Case {
 }
 
 const TARGET: End = { peerDiskState: 'Inconsistent', replicationState: 'SyncSource' }
+const RECONCILED: End = { ...TARGET, signals: { resyncedTo: 3 } }
 
 function commandFor({ disk = 'Consistent', a1 = TARGET, connectedAtMs = 0, writer, nowMs = 1_000 + MAX_CONSISTENT_SOURCE_MS }: Case) {
   const memory = new Map([
     ...remembered(['a1'], { lostAtMs: undefined, connectedAtMs }),
     ...remembered(['a2'], { lostAtMs: 1_000, primaryInEpoch: 3, ...writer }),
+    ...remembered(['b2'], { lostAtMs: -Infinity }),
   ])
-  return planConsistentSource(volumeWith({ a1, a2: { ...WRITER, ...AWAY } }, { disk }), memory, nowMs)?.command
+  return planConsistentSource(volumeWith({ a1, a2: { ...WRITER, ...AWAY } }, { disk, signals: { disturbed: 2 } }), memory, nowMs)?.command
 }
 
 test.each<[string, Case]>([
   ['its resync runs', {}],
   ['its resync is paused', { a1: { ...TARGET, replicationState: 'PausedSyncS' } }],
-  ['the writer was lost before this agent started', { connectedAtMs: -Infinity, writer: { lostAtMs: -Infinity } }],
+  [
+    'the writer was lost before this agent started',
+    { connectedAtMs: -Infinity, writer: { lostAtMs: -Infinity, primaryInEpoch: undefined } },
+  ],
+  ['a resync that began after the loss lasts', { a1: RECONCILED, nowMs: 1_000 + STALLED_AFTER_MS }],
 ])('a Consistent source disconnects the target if %s', (_, given) => {
   expect(commandFor(given)).toMatchObject({ kind: 'disconnect-force', peer: 'a1' })
 })
 
 test.each<[string, Case]>([
   ['DRBD has decided', { disk: 'UpToDate' }],
+  ['its resync began after the loss', { a1: RECONCILED }],
   ['the target may be lost too', { nowMs: 999 + MAX_CONSISTENT_SOURCE_MS }],
   ['the target has connected since the loss', { connectedAtMs: 1_001 }],
   ['the other replica is complete', { a1: {} }],

@@ -6,23 +6,29 @@
  */
 import type { NextStep } from '../commands.ts'
 import { type Connection, hasDisk, isConsistent, type Resource } from '../model.ts'
-import { MAX_CONSISTENT_SOURCE_MS } from '../times.ts'
+import { MAX_CONSISTENT_SOURCE_MS, STALLED_AFTER_MS } from '../times.ts'
 import type { ReplicaMemory } from '../volume/memory.ts'
 
-/** The agent connects the target again (connections.ts), and the resync continues. Each connection is ended only once. */
+/** The agent connects the target again (connections.ts). Each connection is ended only once. */
 export function planConsistentSource(
   resource: Resource,
   memory: ReplicaMemory | undefined,
   nowMs: number,
 ): Extract<NextStep, { kind: 'run' }> | undefined {
   if (resource.role !== 'Secondary' || !isConsistent(resource)) return undefined
+  // A restarted agent does not know whether the peer that it finds lost was writing.
   const losses = [...(memory?.values() ?? [])].flatMap(({ primaryInEpoch, lostAtMs }) =>
-    primaryInEpoch !== undefined && lostAtMs !== undefined && nowMs - lostAtMs >= MAX_CONSISTENT_SOURCE_MS ? [lostAtMs] : [],
+    lostAtMs !== undefined && (primaryInEpoch !== undefined || lostAtMs === -Infinity) ? [lostAtMs] : [],
   )
+  if (losses.length === 0) return undefined
+  const lostAtMs = Math.max(...losses)
+  // DRBD's own copy of the lost writer's last writes is short, and should end undisturbed.
+  const hasJustBegun = ({ signals }: Connection): boolean => (signals?.resyncedTo ?? 0) > (resource.signals?.disturbed ?? Infinity)
   const isOlderTarget = (one: Connection): boolean =>
     one.connectionState === 'Connected' &&
     hasDisk(one, 'Inconsistent') &&
-    losses.some((lostAtMs) => (memory?.get(one.peer)?.connectedAtMs ?? -Infinity) <= lostAtMs)
+    (memory?.get(one.peer)?.connectedAtMs ?? -Infinity) <= lostAtMs &&
+    nowMs - lostAtMs >= (hasJustBegun(one) ? STALLED_AFTER_MS : MAX_CONSISTENT_SOURCE_MS)
   const target = resource.connections.find(isOlderTarget)
   if (target === undefined) return undefined
   const { peer, peerNodeId } = target

@@ -99,8 +99,9 @@ export function nextSuspicion(
     isNew(one.signals?.resyncedFrom, reading) ||
     (before?.kind === 'copying' && one.volumes.some(({ replicationState }) => replicationState === 'SyncTarget') && markedKib(one) > 0)
   if (resource.connections.some((one) => isCopiedFrom(one) && isSuspect(one.peer))) return FULL
-  const { fullCopyBegan: copied, resyncAbandoned } = resource.signals ?? {}
-  if (isNew(resyncAbandoned, reading) && resyncAbandoned > (copied ?? 0)) return FULL
+  const copied = resource.signals?.fullCopyBegan
+  const abandoned = resource.signals?.resyncAbandoned
+  if (isNew(abandoned, reading) && abandoned > (copied ?? 0)) return FULL
   const known = before ?? arising(reading, isSuspect)
   const state = known && isNew(copied, reading) ? ({ kind: 'copying', signal: copied, sinceMs: nowMs } as const) : known
   if (state === undefined) return undefined

@@ -188,6 +188,7 @@ function meet(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): void {
     end.isSkipped = false
     end.isStranded = false
     end.isFragile = false
+    end.owesReconciliation = false
     end.splitAtMs = Infinity
     end.isGivenUpBy = undefined
   }
