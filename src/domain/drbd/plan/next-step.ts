@@ -38,9 +38,8 @@ export function nextStep(facts: PlanFacts, snapshot: KnownDrbd, resource: Resour
       command: { kind: 'secondary-force', resource: resource.name },
       why: 'its killed pods still wait for their writes',
     }
-  const step = fencedNodes(membership).includes(state.self.node)
-    ? planLoser(connectionView(facts, membership, resource))
-    : planUnfenced(facts, membership, resource, snapshot)
+  const isFenced = fencedNodes(membership).includes(state.self.node)
+  const step = isFenced ? planLoser(connectionView(facts, membership, resource)) : planUnfenced(facts, membership, resource, snapshot)
   const view = repairView(facts, membership, resource)
   const reads = planReads(view, step.kind === 'run' && step.command.kind === 'resume-io')
   // Only the cut of a fenced peer and a demotion are more urgent.
@@ -49,7 +48,8 @@ export function nextStep(facts: PlanFacts, snapshot: KnownDrbd, resource: Resour
   const repair =
     reads ??
     planHold(resource, holdOf(facts, membership, resource), { memory: saved.memory, hasFirewall, nowMs }) ??
-    planConsistentSource(resource, saved.memory, nowMs) ??
+    // No VM waits for a fenced replica, so its resync may continue.
+    (isFenced ? undefined : planConsistentSource(resource, saved.memory, nowMs)) ??
     planReconnect(view, stalls, nowMs) ??
     (copies && planRetry(resource, refusals, mayConnect, nowMs)) ??
     planPause(view, copies && saved.suspicion?.kind) ??
