@@ -46,7 +46,7 @@ export const DEFAULT_PING = { pingIntMs: 10_000, pingTimeoutMs: 500 } as const
 
 /** How long after its first report in an epoch a fenced replica waits for the survivors' new data generation. Not measured with many volumes. */
 export const MAX_GENERATION_WAIT_MS = 10_000
-/** How long a fenced replica waits for a newer one whose agent is back. More than LINSTOR needs to bring volumes up after a boot; it gets no resync meanwhile. */
+/** How long a fenced replica waits for a newer one whose agent is back. It gets no resync meanwhile. Not measured against LINSTOR's start after a boot. */
 export const MAX_SOURCE_WAIT_MS = 240_000
 
 /** How long a writer waits for a replica that is back. At least DRBD's default `connect-int`; the VM stays frozen meanwhile. */
