@@ -1,5 +1,6 @@
 /** Persistent volumes made ahead with their claims: the tests have no provisioner. */
-import { type ApiClient, isApiError } from '../../../support/api-client.ts'
+import { type ApiClient, type ApiObject, isApiError } from '../../../support/api-client.ts'
+import { until } from '../../../support/timing.ts'
 import { CSI_DRIVER } from '../../../../src/testbed/stand-ins/cluster/fixtures.ts'
 
 export type AccessMode = 'ReadWriteMany' | 'ReadWriteOnce'
@@ -60,11 +61,13 @@ export const claimSpec = (accessMode: AccessMode, volumeMode: 'Block' | 'Filesys
   ...(volumeName === undefined ? {} : { volumeName }),
 })
 
+/** Waits until the claim is bound. The scheduler of Kubernetes 1.34 can miss a later binding, and then retries after five minutes. */
 export const createClaim = async (client: ApiClient, request: VolumeRequest): Promise<void> => {
   const { namespace, name, volume = name, accessMode, volumeMode = 'Block' } = request
   await createVolume(client, request)
-  await client.create(`/api/v1/namespaces/${namespace}/persistentvolumeclaims`, {
-    metadata: { name },
-    spec: claimSpec(accessMode, volumeMode, `pv-${volume}`),
-  })
+  const claims = `/api/v1/namespaces/${namespace}/persistentvolumeclaims`
+  await client.create(claims, { metadata: { name }, spec: claimSpec(accessMode, volumeMode, `pv-${volume}`) })
+  const isBound = async (): Promise<boolean> =>
+    (await client.get<ApiObject & { status?: { phase?: string } }>(`${claims}/${name}`)).status?.phase === 'Bound'
+  await until(`claim ${name} is bound`, 30_000, isBound, 10)
 }

@@ -270,7 +270,8 @@ async function openCluster(backend: Backend, namespace: string): Promise<Cluster
         async () => {
           const vmi = await api.get<AnyObject>(vmiPath(name))
           const { phase, nodeName } = (vmi.status ?? {}) as { phase?: string; nodeName?: string }
-          return phase === 'Running' && roomOf(nodeName) === wanted ? vmi : undefined
+          if (phase === 'Running' && roomOf(nodeName) === wanted) return vmi
+          throw new Error(`its status is ${JSON.stringify(vmi.status)}`)
         },
         limitMs,
       ),
