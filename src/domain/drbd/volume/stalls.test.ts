@@ -56,6 +56,12 @@ test.each([
   expect([reconnects(resource, 10_000), reconnects(resource, 600_000, again)]).toEqual([true, false])
 })
 
+test('a Primary keeps its attempt if the replicas only stop looking stuck for a moment, as at the end of a migration', () => {
+  const beside = (peerRole: 'Primary' | 'Secondary') => volumeWith({ b1: { peerRole }, a2: AWAY }, { disk: 'Inconsistent' })
+  const stalls = after([beside('Primary'), 0], [beside('Secondary'), 1_600], [beside('Primary'), 2_000])
+  expect(reconnects(beside('Primary'), 12_000, stalls)).toBe(true)
+})
+
 test('nothing is reconnected while the agent of a Primary peer is silent', () => {
   const resource = withB1({ replicationState: 'WFBitMapT', peerRole: 'Primary' })
   expect(planReconnect({ resource, reportOf: () => undefined }, after([resource, 0]), 10_000)).toBeUndefined()

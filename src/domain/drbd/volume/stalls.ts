@@ -66,8 +66,9 @@ export function nextStalls(before: Stalls, reading: StallReading, resync?: Resyn
     const otherwise = isHalfOpen(connection, reading) ? 'half-open' : isMarked ? 'marked' : isRetrying ? 'retrying' : undefined
     const kind = isStuck(reading, connection, resync) ? 'stuck' : otherwise
     if (kind === undefined) continue
-    const waitedMs = known?.kind === 'stuck' ? nowMs - known.sinceMs : (known?.waitedMs ?? 0)
-    const { peer, losses } = connection
+    const { peer, losses, connectionState } = connection
+    const isLost = connectionState !== 'Connected' || losses !== known?.losses
+    const waitedMs = known?.kind === 'stuck' && isLost ? nowMs - known.sinceMs : (known?.waitedMs ?? 0)
     stalls.set(peer, kind === known?.kind && losses === known.losses ? known : { kind, sinceMs: nowMs, waitedMs, losses })
   }
   return stalls.size === 0 && before.size === 0 ? before : stalls
