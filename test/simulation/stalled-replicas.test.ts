@@ -6,10 +6,10 @@ import { copyAnew } from '../../src/testbed/sim/world/mesh-changes.ts'
 import { loseEnd } from '../../src/testbed/sim/world/mesh-kernel.ts'
 import { closeMesh, endTo, hasGap, type Mesh, type MeshEnd, type MeshSide, meshSideOn, signalOn } from '../../src/testbed/sim/world/mesh.ts'
 import type { SimNode } from '../../src/testbed/sim/world/world.ts'
-import { Site } from '../bench/site-life/site.ts'
+import { Site, type SitePlan } from '../bench/site-life/site.ts'
 
-async function siteWithVmOn(home: string, replicas = ['a1', 'b1']): Promise<Site> {
-  const site = new Site({ seed: 1, nodesOfRooms: [2, 2], watchdogMs: 5_000, volumes: [{ home, replicas }] })
+async function siteWithVmOn(home: string, replicas = ['a1', 'b1'], change: Partial<SitePlan> = {}): Promise<Site> {
+  const site = new Site({ seed: 1, nodesOfRooms: [2, 2], watchdogMs: 5_000, volumes: [{ home, replicas }], ...change })
   await site.wait(15_000)
   site.beginEvent()
   return site
@@ -127,6 +127,13 @@ describe('a running resync', () => {
     const { after } = await resyncUntil(3_600_000)
     expect(await after(640_000)).toEqual({ reconnects: 0, alarms: [] })
   })
+})
+
+test('the marks that a second source keeps for the new disk of a VM raise no alarm', async () => {
+  const site = await siteWithVmOn('a1', ['a1', 'a2', 'b1'], { hasReconnectRaces: true })
+  copyAnew(site.world.volumes[0] as Mesh, nodeOf(site, 'a1').index, site.world.timeline.nowMs + 10_000)
+  await site.wait(40_000)
+  expect([endOf(site, 'b1', 'a1')[2].marks, alarmsOf(site), site.suspects]).toEqual([1, [], []])
 })
 
 async function afterVerify(): Promise<Site> {

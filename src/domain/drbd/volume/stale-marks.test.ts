@@ -1,5 +1,5 @@
 /** b1 is resynced from a1, and a2 has a third replica. */
-import { expect, test } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import { AWAY, type End, volumeWith } from '../../../../test/support/repair-readings.ts'
 import { markedKib, type Resource } from '../model.ts'
 import { nextStaleMarks, type StaleMarks, withoutStaleMarks } from './stale-marks.ts'
@@ -57,4 +57,24 @@ test.each(['resyncedTo', 'resyncedFrom'])('all marks count again after the signa
 
 test('a new process hides only the saved amount', () => {
   expect(marksAfter([volumeWith({ a1: {}, a2: { outOfSyncKib: 200 } })], '', new Map([['a2', 80]]))).toEqual([0, 120])
+})
+
+describe('the marks that a paused source keeps for a target that a1 has resynced', () => {
+  const paused = volumeWith({ a1: {}, a2: { replicationState: 'PausedSyncS', peerDiskState: 'Inconsistent', outOfSyncKib: 900 } })
+  const ended = (a1: End, a2: End = {}): Resource => volumeWith({ a1, a2: { outOfSyncKib: 80, ...a2 } })
+
+  test.each(['Primary', 'Secondary'] as const)('do not count if the target is %s, and no other node writes', (peerRole) => {
+    expect(marksAfter([paused, ended({}, { peerRole })])).toEqual([0, 0])
+  })
+
+  test.each([
+    ['is away', ended(AWAY), ''],
+    ['is suspect', ended({}), 'a1'],
+    ['lacks writes of this replica', ended({ outOfSyncKib: 4 }), ''],
+    ['is the writer', ended({ peerRole: 'Primary' }), ''],
+    ['has no disk', ended({ isPeerClient: true }), ''],
+    ['has left the end of the resync to this replica', ended({}, { signals: { resyncedTo: 1 } }), ''],
+  ])('count if a1 %s', (_, reading, suspect) => {
+    expect(marksAfter([paused, reading], suspect)[1]).toBe(80)
+  })
 })

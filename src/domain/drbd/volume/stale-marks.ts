@@ -1,13 +1,15 @@
 /**
  * Hides the marks that a resync leaves for a third replica (docs/protocol/suspect-replicas.md, "Stale marks"). Pure.
  *
- * A resync target marks each block that it receives for every other replica, and DRBD often fails to clear those marks. They show no
- * missing write: the source has the same blocks, and its own marks for the third replica still count.
+ * A resync target marks each block that it receives for the third replica, which has marked the same blocks for the target. DRBD often
+ * fails to clear those marks. They show no missing write: the source has the same blocks, and its own marks for either still count.
  */
-import { type Connection, connectionTo, hasDisk, markedKib, type Resource } from '../model.ts'
+import { type Connection, connectionTo, hasDisk, isConnectedUpToDate, isDisklessPeer, markedKib, type Resource } from '../model.ts'
 
 /** In KiB, by peer. */
 export type StaleMarks = ReadonlyMap<string, number>
+
+type IsSuspect = (peer: string) => boolean
 
 /** The peer from which a resync has ended since the previous reading. */
 function sourceOf(resource: Resource, previous: Resource | undefined): string | undefined {
@@ -24,22 +26,41 @@ function isCleared({ connectionState, losses, signals }: Connection, before: Con
   return hasReconnected || signals?.resyncedFrom !== before?.signals?.resyncedFrom || signals?.resyncedTo !== before?.signals?.resyncedTo
 }
 
+/**
+ * Whether an equal replica has completed that peer's resync while the one from here was paused. Beside another writer, the marks may be
+ * missed writes, and are copied (accusations.ts).
+ */
+function isResyncedByOther(target: Connection, resource: Resource, previous: Resource | undefined, isSuspect: IsSuspect): boolean {
+  const before = previous && connectionTo(previous, target.peer)
+  if (before?.volumes.some(({ replicationState }) => replicationState === 'PausedSyncS') !== true) return false
+  const others = resource.connections.filter((one) => one !== target)
+  const replicas = others.filter((one) => !isDisklessPeer(one))
+  return (
+    isConnectedUpToDate(target) &&
+    !isCleared(target, before) &&
+    ![resource.role, ...others.map(({ peerRole }) => peerRole)].includes('Primary') &&
+    replicas.length > 0 &&
+    replicas.every((one) => isConnectedUpToDate(one) && markedKib(one) === 0 && !isSuspect(one.peer))
+  )
+}
+
 /** Both readings are as DRBD shows them. */
 export function nextStaleMarks(
   before: StaleMarks | undefined,
   resource: Resource,
   previous: Resource | undefined,
-  isSuspect: (peer: string) => boolean,
+  isSuspect: IsSuspect,
 ): StaleMarks | undefined {
   const source = sourceOf(resource, previous)
   const staleKib = (one: Connection): number => {
     const { peer, volumes } = one
     const isThird = peer !== source && volumes.every(({ replicationState }) => replicationState === 'Established')
-    if (source !== undefined && isThird && !isSuspect(source)) return markedKib(one)
+    if ((source !== undefined && isThird && !isSuspect(source)) || isResyncedByOther(one, resource, previous, isSuspect))
+      return markedKib(one)
     // A write to a marked block clears its mark.
     return isCleared(one, previous && connectionTo(previous, peer)) ? 0 : Math.min(before?.get(peer) ?? 0, markedKib(one))
   }
-  if (source === undefined && before === undefined) return undefined
+  if (resource.connections.every((one) => markedKib(one) === 0)) return undefined
   const stale = resource.connections.map((one) => [one.peer, staleKib(one)] as const).filter(([, kib]) => kib > 0)
   return stale.length > 0 ? new Map(stale) : undefined
 }

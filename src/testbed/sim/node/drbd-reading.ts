@@ -160,7 +160,9 @@ function connectionOf(world: World, mesh: Mesh, side: MeshSide, end: MeshEnd, ea
 function replicationOf(side: MeshSide, peer: MeshSide | undefined, isPaused: boolean): PeerVolume['replicationState'] {
   if (!peer) return 'Off'
   if (side.disk === 'Inconsistent' && peer.disk === 'UpToDate') return isPaused ? 'PausedSyncT' : 'SyncTarget'
-  return peer.disk === 'Inconsistent' && side.disk === 'UpToDate' ? (isPaused ? 'PausedSyncS' : 'SyncSource') : 'Established'
+  if (peer.disk !== 'Inconsistent' || side.disk !== 'UpToDate') return 'Established'
+  // A target takes one source at a time.
+  return isPaused || (peer.resyncsFrom ?? side.node) !== side.node ? 'PausedSyncS' : 'SyncSource'
 }
 
 const shownOf = (world: World, mesh: Mesh, side: MeshSide): ShownResource => ({

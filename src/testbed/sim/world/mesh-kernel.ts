@@ -424,6 +424,7 @@ function changeDisk(mesh: Mesh, side: MeshSide, events: MeshEvents): void {
     }
     if (source && side.isCopyDue === true) signal(mesh, side, 'fullCopyBegan')
     if (source) side.isCopyDue = false
+    if (side.resyncsFrom !== source?.node) mesh.changes += 1
     side.resyncsFrom = source?.node
     if (!source || events.nowMs < side.syncedAtMs || !events.passes(side.node, source.node)) return
     const hadNewest = contains(side.head, mesh.acknowledged)
@@ -436,8 +437,9 @@ function changeDisk(mesh: Mesh, side: MeshSide, events: MeshEvents): void {
       const ends = [endTo(side, peer.node), endTo(peer, side.node)]
       if (ends[1]) Object.assign(ends[1], { peerResyncs: ends[1].peerResyncs + 1, isPeerIncomplete: false })
       for (const one of ends) if (one) one.marks = 0
-      // Seen on DRBD 9.3.3: the target marks what it receives for a third replica, and some of those marks stay.
-      if (ends[0] && mesh.hasReconnectRaces === true && peer !== source && peer.part === 'replica') ends[0].marks = 1
+      // Seen on DRBD 9.3.3: marks stay between the target and a third replica. The model keeps the latter's only for a Primary.
+      if (mesh.hasReconnectRaces === true && peer !== source && peer.part === 'replica')
+        for (const one of side.isPrimary && peer.disk === 'UpToDate' ? ends : [ends[0]]) if (one) one.marks = 1
       if (peer.disk === 'UpToDate' && peer.claim !== side.claim) for (const one of ends) if (one) one.connection = 'Connecting'
     }
     if ((hadNewest || !side.isGapHidden) && !mesh.sides.some(({ head }) => contains(head, mesh.acknowledged))) events.lost(mesh, side)
