@@ -28,8 +28,8 @@ const INTERVAL_MS = 300_000
 export class Leftovers {
   readonly #env: Env
   readonly #isUnderWay: (node: NodeId) => boolean
-  /** Nodes that are still being released. Blocked storage delays only its own node. */
-  readonly #releasing = new Set<NodeId>()
+  /** The fence from which a node is still being released. Blocked storage delays only its own node, and only for that fence. */
+  readonly #releasing = new Map<NodeId, number>()
   /** Taints whose epoch was unknown at an earlier check. */
   readonly #unknown = new Set<string>()
   #wasCoordinator = false
@@ -71,15 +71,16 @@ export class Leftovers {
       const node = nodeId(name)
       const standing = memberOf(membership, node)?.standing
       const isClean = !taints.some(isOurs) && excludedIn(view) === undefined && !closed.has(name)
-      if (standing === undefined || standing === 'fenced' || this.#isUnderWay(node) || this.#releasing.has(node) || isClean) continue
+      if (standing === undefined || standing === 'fenced' || this.#isUnderWay(node) || isClean) continue
       const lastFence = fencedEpoch(taints) ?? excludedIn(view) ?? closed.get(name)
       if (lastFence === undefined || lastFence > epoch) {
         this.#onUnknown(node, lastFence)
         continue
       }
+      if (lastFence <= (this.#releasing.get(node) ?? -1)) continue
       const fence = fenceId(lastFence)
       log.warn({ node, fence }, `${node} is no longer fenced: removing the taint or network fence that is left from ${fence}`)
-      this.#releasing.add(node)
+      this.#releasing.set(node, lastFence)
       left.set(lastFence, [...(left.get(lastFence) ?? []), node])
     }
     const common = { epoch, clusterId, by: 'left over', isClosingStorage, client, clock: this.#env, overridden: [], signal }
@@ -87,7 +88,7 @@ export class Leftovers {
     await Promise.all(
       [...left].map(async ([lastFence, nodes]) =>
         finishUnfence({ ...common, lastFence, nodes }).finally(() => {
-          for (const node of nodes) this.#releasing.delete(node)
+          for (const node of nodes) if (this.#releasing.get(node) === lastFence) this.#releasing.delete(node)
         }),
       ),
     )
