@@ -66,6 +66,18 @@ test('a vote waits for a resync only without a voting witness or beside older ag
   ])
 })
 
+test('a vote does not wait for a resync from this node to a voter, while the witness votes', () => {
+  const awaited = (disk: 'UpToDate' | 'Outdated') =>
+    catchUp({
+      resources: [volumeWith({ a1: { peerDiskState: 'Inconsistent' } }, { disk })],
+      membership: { ...membership, format: 6, witness: { incarnation: 'w0', isVoting: true } },
+      self: nodeId('b1'),
+      reported: (node) => (node === 'a1' ? [{ ...behind, repair: { isIncomplete: true } }] : node === 'a2' ? [storageEntry('a1')] : []),
+      isBootOver: false,
+    })
+  expect([awaited('UpToDate').unawaited, awaited('Outdated').volumes]).toEqual([['pvc-1'], ['pvc-1']])
+})
+
 test.each([{ repair: { isIncomplete: true } }, { repair: { suspicion: 'marks' } }, { isDetached: true }] as const)(
   'a room is behind while its only replica of some volume reports %j',
   (fault) => {

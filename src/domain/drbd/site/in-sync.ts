@@ -3,7 +3,7 @@ import { formatOf } from '../../../consensus/protocol/formats.ts'
 import type { NodeId } from '../../../consensus/protocol/ids.ts'
 import type { Membership } from '../../../consensus/protocol/membership.ts'
 import { entriesFor, isCurrentReplica, type StorageEntry } from '../../../consensus/wire/storage-report.ts'
-import { isDetached, isDiskless, isResyncTarget, type Resource } from '../model.ts'
+import { hasDisk, isDetached, isDiskless, isResyncTarget, type Resource } from '../model.ts'
 
 /** Older agents do not yield. */
 const FORMAT_WITH_YIELDING = 6
@@ -62,8 +62,12 @@ export function catchUp({ resources, membership, self, reported, isSuspect, isBo
   const mayVoteEarly = membership.witness?.isVoting === true && formatOf(membership) >= FORMAT_WITH_YIELDING
   const isUnawaited = (name: string): boolean => {
     const here = own.get(name)
-    const isConnected = entriesFor(ends, name).every((end) => end.isConnected)
-    return isSuspect?.(name) === true || (mayVoteEarly && isConnected && here !== undefined && isResyncTarget(here))
+    if (isSuspect?.(name) === true) return true
+    const towardsHere = entriesFor(ends, name)
+    if (!mayVoteEarly || here === undefined || !towardsHere.every((end) => end.isConnected)) return false
+    // A target does not report its source as UpToDate.
+    const isSource = hasDisk(here, 'UpToDate') && towardsHere.every((end) => end.isPeerUpToDate || end.repair?.isIncomplete === true)
+    return isSource || isResyncTarget(here)
   }
   const pending = Map.groupBy([...behind].filter(canCatchUp), isUnawaited)
   return {
