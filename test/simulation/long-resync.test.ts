@@ -105,6 +105,15 @@ test('a VM restarts from the source of a resync whose target is lost with its ro
   expect([site.writers, site.harm([]).violations]).toEqual([[inRoom('a')], []])
 })
 
+test('VMs restart without a watchdog, also on the target, if only their own node is lost during a resync', async () => {
+  const volumes = [0, 1].map(() => ({ home: 'b2', replicas: ['a1', 'b1'] }))
+  const site = await siteOf(volumes, { watchdogMs: undefined })
+  await replaceDisk(site, 'a1')
+  site.apply({ kind: 'power-off', target: 'b2' })
+  await site.wait(30_000)
+  expect([site.isResyncing, site.writers, site.harm([]).violations]).toEqual([true, ['a1', 'a2'], []])
+})
+
 describe('a preferred room that has returned, and still resyncs one volume on each node', () => {
   async function returned(): Promise<Site> {
     const volumes = [0, 1, 0, 1].map((one) => (one === 0 ? { home: 'a2', replicas: ['a1', 'b1'] } : { home: 'a1', replicas: ['a2', 'b2'] }))

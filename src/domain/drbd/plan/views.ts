@@ -432,8 +432,9 @@ function withoutOwnPromotion(facts: PlanFacts, resource: Resource): Resource {
 export function survivorView(facts: PlanFacts, membership: Membership, resource: Resource, shown: ShownResource | undefined): SurvivorView {
   const { state, saved, learnedAtMs, staleReads, nowMs } = facts
   const view = Object.assign(connectionView(facts, membership, resource), verdictView(facts, membership, resource))
-  // A diskless node relies on the same proof that allows a VM to start.
-  const statedFreezeMode = isDiskless(resource) && facts.isProvedByStorage() ? view.fenced : view.statedFreezeMode
+  // A diskless node or a resync target relies on the same proof that allows a VM to start.
+  const statedFreezeMode =
+    (isDiskless(resource) || isResyncTarget(resource)) && facts.isProvedByStorage() ? view.fenced : view.statedFreezeMode
   return Object.assign(view, {
     shown,
     statedFreezeMode,
