@@ -39,6 +39,7 @@ const repair = fc.record(
     isPaused: yes,
     isUnready: yes,
     isDiffering: yes,
+    hasCut: yes,
     priority: fc.integer(),
   },
   { requiredKeys: [] },

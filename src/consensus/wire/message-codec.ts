@@ -304,6 +304,7 @@ function writeRepair(out: ByteWriter, { repair = {}, resync }: StorageEntry): vo
       repair.isPaused === true,
       repair.isUnready === true,
       repair.isDiffering === true,
+      repair.hasCut === true,
     ),
   )
   if (priority !== undefined) out.real(priority)
@@ -324,6 +325,7 @@ function readRepair(from: ByteReader): Pick<StorageEntry, 'repair' | 'resync'> {
     ...(flag(10) && { isPaused: true }),
     ...(flag(11) && { isUnready: true }),
     ...(flag(12) && { isDiffering: true }),
+    ...(flag(13) && { hasCut: true }),
     ...(flag(9) && { priority: from.real() }),
   }
   if (!flag(7)) return { repair }

@@ -62,6 +62,8 @@ export interface StorageEntry {
     readonly hasMissedNothing?: true
     /** Resyncs with the peer are paused at this end. */
     readonly isPaused?: true
+    /** This resync target has cut the fenced peer by force. Unlike `isCutByForce`, that says nothing about the peer's freeze mode. */
+    readonly hasCut?: true
     /** The priority of this writer's pods, while some replica is suspect. The default is 0. */
     readonly priority?: number
   }

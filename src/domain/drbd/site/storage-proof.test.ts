@@ -96,16 +96,15 @@ describe('the storage proof', () => {
     )
   })
 
-  test('needs no statement towards a resync target that has lost the peer, if a complete replica has one', () => {
-    const target = { isOwnUpToDate: false, isCutByForce: false, repair: { isIncomplete: true } } as const
+  test('needs no statement towards a resync target that has cut the peer, if a complete replica has one', () => {
+    const target = { isOwnUpToDate: false, isCutByForce: false, repair: { isIncomplete: true, hasCut: true } } as const
     const proofs = [
       proof([end('b1')], { a2: [end('b1', target)] }),
-      proof([end('b1')], { a2: [end('b1', { ...target, isConnected: true })] }),
-      proof([end('b1')], { a2: [end('b1', { ...target, repair: {} })] }),
+      proof([end('b1')], { a2: [end('b1', { ...target, repair: { isIncomplete: true } })] }),
       proof([end('b1')], { a2: [end('b1', target), end('b2', target)] }),
       proof([end('b1', tieBreaker)], { a2: [end('b1', target)] }),
     ]
-    expect(proofs.map((answer) => answer === 'held')).toEqual([true, false, false, false, false])
+    expect(proofs.map((answer) => answer === 'held')).toEqual([true, false, false, false])
   })
 
   test('gives the reason of the survivor that has not confirmed it', () => {

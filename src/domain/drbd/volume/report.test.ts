@@ -9,7 +9,7 @@ import type { Membership } from '../../../consensus/protocol/membership.ts'
 import type { State } from '../../../consensus/protocol/state.ts'
 import { NO_REPORTS } from '../../../consensus/wire/storage-report.ts'
 import type { KnownDrbd } from '../adapter/drbdsetup.ts'
-import type { Connection, PeerVolume, Resource } from '../model.ts'
+import type { DiskState, Connection, PeerVolume, Resource } from '../model.ts'
 import type { ShownResource } from '../adapter/show.ts'
 import { parseStatus } from '../adapter/status.ts'
 import { nextStep } from '../plan/next-step.ts'
@@ -288,4 +288,19 @@ describe('the entry for a connected peer', () => {
     const resource = volumeWith({ b1: {} })
     expect([entryOf(resource)?.repair, entryOf(resource, {}, 2)?.repair]).toEqual([{}, undefined])
   })
+})
+
+test('a resync target reports its cut of a fenced peer only once its agent has closed that connection', () => {
+  const hasCut = (connectionState: 'StandAlone' | 'Connecting', saved: SavedVolume, diskState: DiskState = 'Inconsistent') => {
+    const resource = replica({ connectionState })
+    const target = { ...resource, volumes: resource.volumes.map((one) => ({ ...one, diskState })) }
+    return entriesOf(target, { ...fenced, format: 6 }, saved)[0]?.repair?.hasCut
+  }
+  const answers = [
+    hasCut('StandAlone', cut),
+    hasCut('Connecting', cut),
+    hasCut('StandAlone', NEW_VOLUME),
+    hasCut('StandAlone', cut, 'UpToDate'),
+  ]
+  expect(answers).toEqual([true, undefined, undefined, undefined])
 })

@@ -98,6 +98,7 @@ export function ownEntries(replica: OwnReplica, isCurrent: boolean, snapshot: Kn
     const isClosed = connection === undefined || connection.connectionState === 'StandAlone'
     // A diskless node that attached after `linstor node lost` knows the peer only from reports, and has nothing to cut.
     const isCut = saved.touched.has(peer) || (isClient && connection === undefined)
+    const isKeptOut = isClosed && fenced.has(peer)
     const isPeerSkipped = hasSkipped(replica, peer, connection)
     return {
       resource: name,
@@ -111,11 +112,11 @@ export function ownEntries(replica: OwnReplica, isCurrent: boolean, snapshot: Kn
       hasFreezeMode:
         mayFreeze && connection !== undefined && isFreezing(shown, connection) && (isConnected || !isWriting) && isMissed(connection),
       isUnlocked: isFree && isLost(peer),
-      isCutByForce: isClosed && fenced.has(peer) && ((isCut && isKnownFrozen(peer)) || isTakenOver(peer)),
+      isCutByForce: isKeptOut && ((isCut && isKnownFrozen(peer)) || isTakenOver(peer)),
       ...(hasDiskFlags && isPeerSkipped && { isPeerSkipped }),
       ...(hasDiskFlags && isDetached(resource) && !isComingUp && { isDetached: true }),
       ...(hasLosses && isConnected && { losses: connection.losses ?? 0 }),
-      ...(hasDiskFlags && repairFields(replica, peer, connection)),
+      ...(hasDiskFlags && repairFields(replica, peer, connection, isKeptOut && isCut)),
       ...(hasVerdicts && {
         verdict: {
           isCurrent,
@@ -139,7 +140,12 @@ function hasSkipped({ resource, saved }: OwnReplica, peer: string, connection: C
   return !saved.suspicion && (isLacking || isAwaited)
 }
 
-function repairFields(replica: OwnReplica, peer: string, connection: Connection | undefined): Pick<StorageEntry, 'repair' | 'resync'> {
+function repairFields(
+  replica: OwnReplica,
+  peer: string,
+  connection: Connection | undefined,
+  isCut: boolean,
+): Pick<StorageEntry, 'repair' | 'resync'> {
   const { resource, saved, isSuspicionSaved = false, resync, heldWrite, overruled, priority = 0 } = replica
   // The requests of a frozen writer wait for no fault of the peer.
   const waiting = resource.suspended.fencing ? undefined : heldWrite
@@ -147,7 +153,7 @@ function repairFields(replica: OwnReplica, peer: string, connection: Connection 
   const isInSync = connection !== undefined && isConnectedUpToDate(connection)
   const repair: StorageEntry['repair'] = {
     ...(saved.suspicion && isSuspicionSaved && { suspicion: saved.suspicion.kind }),
-    ...(hasDisk(resource, 'Inconsistent') && { isIncomplete: true }),
+    ...(hasDisk(resource, 'Inconsistent') && { isIncomplete: true, ...(isCut && { hasCut: true }) }),
     ...(!isDiskless(resource) && !hasDisk(resource, 'UpToDate') && !hasDisk(resource, 'Outdated') && { isUnready: true }),
     ...(accusation && { accusation: accusation.need }),
     ...((accusation?.isChosen ?? overruled?.includes(peer)) === true && { isChosen: true }),
