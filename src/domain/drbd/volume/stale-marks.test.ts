@@ -67,6 +67,11 @@ describe('the marks that a paused source keeps for a target that a1 has resynced
     expect(marksAfter([paused, ended({}, { peerRole })])).toEqual([0, 0])
   })
 
+  test('count if another node was the writer a moment ago', () => {
+    const written = volumeWith({ a1: { peerRole: 'Primary' }, a2: { replicationState: 'PausedSyncS' } })
+    expect(marksAfter([written, ended({})])).toEqual([0, 80])
+  })
+
   test.each([
     ['is away', ended(AWAY), ''],
     ['is suspect', ended({}), 'a1'],

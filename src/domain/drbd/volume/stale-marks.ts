@@ -33,12 +33,13 @@ function isCleared({ connectionState, losses, signals }: Connection, before: Con
 function isResyncedByOther(target: Connection, resource: Resource, previous: Resource | undefined, isSuspect: IsSuspect): boolean {
   const before = previous && connectionTo(previous, target.peer)
   if (before?.volumes.some(({ replicationState }) => replicationState === 'PausedSyncS') !== true) return false
-  const others = resource.connections.filter((one) => one !== target)
-  const replicas = others.filter((one) => !isDisklessPeer(one))
+  const replicas = resource.connections.filter((one) => one !== target && !isDisklessPeer(one))
+  const hasOtherWriter = (one: Resource | undefined): boolean =>
+    one?.role === 'Primary' || one?.connections.some(({ peer, peerRole }) => peer !== target.peer && peerRole === 'Primary') === true
   return (
     isConnectedUpToDate(target) &&
     !isCleared(target, before) &&
-    ![resource.role, ...others.map(({ peerRole }) => peerRole)].includes('Primary') &&
+    ![resource, previous].some(hasOtherWriter) &&
     replicas.length > 0 &&
     replicas.every((one) => isConnectedUpToDate(one) && markedKib(one) === 0 && !isSuspect(one.peer))
   )
