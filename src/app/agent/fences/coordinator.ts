@@ -26,14 +26,13 @@ export interface CoordinatorPorts extends FailoverPorts, UnfencingPorts {
 
 const NO_EPOCHS: ReadonlySet<number> = new Set()
 
-/** A node's fence has ended or was replaced. Or it has the taint of a fence that never came: it cancelled its shutdown, or overruled a false confirmation. */
+/** A node's fence has ended or was replaced. Any other epoch can also void the fence that a node expected, and has tainted itself for. */
 function hasLeftovers(now: Membership, before: Membership | undefined): boolean {
   const hasEnded = ({ node, standing, lastFence }: Member): boolean => {
     const member = memberOf(now, node)
     return standing === 'fenced' && (member?.standing !== 'fenced' || member.lastFence !== lastFence)
   }
-  const { cause } = now
-  return cause.kind === 'no-op' || (cause.kind === 'forced' && cause.overrules !== undefined) || before?.members.some(hasEnded) === true
+  return now.cause.kind !== 'fence' || before?.members.some(hasEnded) === true
 }
 
 export class Coordinator {
