@@ -298,6 +298,24 @@ test('the source of a migration continues when the diskless target is lost just 
   expect(site.writers).toEqual([inRoom('a')])
 })
 
+test('a VM restarts if its room is lost while it migrates within that room', async () => {
+  const site = await siteOf([{ home: 'b2', replicas: ['a1', 'b1'] }])
+  site.apply({ kind: 'migrate', vm: 0, to: 'b1' })
+  await site.wait(500)
+  site.apply({ kind: 'power-off', target: 'b' })
+  await site.wait(30_000)
+  expect([site.writers, site.harm([]).violations]).toEqual([[inRoom('a')], []])
+})
+
+test('a blackout leaves no suspicion if a VM starts before its two other replicas have met', async () => {
+  const volumes = Array.from({ length: 24 }, () => ({ home: 'a1', replicas: ['a1', 'a2', 'b1'] }))
+  const storage = { volumes, hasQuorum: false, upMs: [0, 5_000] } as const
+  const site = await siteOf(volumes, { nodesOfRooms: [2, 1], hasReconnectRaces: true, storage })
+  for (const kind of ['power-off', 'power-on'] as const) for (const target of ['a', 'b']) site.apply({ kind, target })
+  await site.wait(40_000)
+  expect([site.suspects, site.harm([])]).toMatchObject([[], { violations: [], down: 0, copiedKib: 0 }])
+})
+
 test('the source of a migration writes again after a short cut that leaves its connection half open', async () => {
   const volumes = Array.from({ length: 4 }, () => ({ home: 'b1', replicas: ['a1', 'b1'] }))
   const site = await siteOf(volumes, { hasReconnectRaces: true, pingMs: 100 })

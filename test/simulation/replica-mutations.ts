@@ -68,7 +68,7 @@ export const replicaMutations: readonly DirectedMutation[] = [
   },
   {
     name: 'a vote waits for a long resync although the witness votes',
-    edits: [edit('domain/drbd/site/in-sync.ts#catchUp', 'mayVoteEarly && isConnected', 'false')],
+    edits: [edit('domain/drbd/site/in-sync.ts#catchUp', '!mayVoteEarly', 'true')],
     caughtBy: 'P7 no stall',
     seeds: 3,
     schedule: (seed) =>

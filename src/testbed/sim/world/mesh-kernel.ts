@@ -12,6 +12,7 @@ import {
   type MeshEnd,
   type MeshSide,
   meshSideOn,
+  raiseWithPeers,
   signal,
   signalOn,
 } from './mesh.ts'
@@ -47,8 +48,10 @@ export interface MeshEvents {
 export function turnMesh(mesh: Mesh, events: MeshEvents): void {
   const up = mesh.sides.filter((side) => side.isUp && events.isAwake(side.node))
   for (const side of up) for (const end of side.ends) if (end.connection === 'Connected') watch(mesh, side, end, events)
+  const undecided = up.filter(({ disk }) => disk === 'Consistent')
   for (const [i, a] of up.entries()) for (const b of up.slice(i + 1)) meet(mesh, a, b, events)
   for (const side of up) if (side.disk !== 'Diskless') reviewDisk(mesh, side, events)
+  for (const side of undecided) if (side.disk === 'UpToDate') raiseWithPeers(mesh, side)
   for (const side of up) {
     if (side.missedAtMs !== undefined && isReadByWriter(mesh, side)) events.staleRead(mesh, side)
     if (side.isAsking && !side.ends.some(isSilent)) {
@@ -75,6 +78,8 @@ function settleSource(mesh: Mesh, side: MeshSide, end: MeshEnd): void {
 
 const isSilent = (end: MeshEnd): boolean => end.connection === 'Connected' && end.silentSinceMs !== Infinity
 
+const isWriterEnd = (end: MeshEnd): boolean => end.connection === 'Connected' && end.isPeerPrimary
+
 function watch(mesh: Mesh, side: MeshSide, end: MeshEnd, events: MeshEvents): void {
   const isPassing = meshSideOn(mesh, end.peer)?.isUp === true && events.passes(side.node, end.peer)
   if (isPassing && linkedPeer(mesh, side, end)) {
@@ -90,17 +95,19 @@ function watch(mesh: Mesh, side: MeshSide, end: MeshEnd, events: MeshEvents): vo
   }
   if (isPassing && meshSideOn(mesh, end.peer)?.ends.some(({ peer, isHalfOpen }) => peer === side.node && isHalfOpen === true)) return
   if (end.silentSinceMs === Infinity) end.silentSinceMs = events.nowMs
+  // By DRBD's source, the disk stays UpToDate while a second Primary is connected.
+  const isLastWriter = end.isPeerPrimary && !side.isPrimary && !side.ends.some((one) => one !== end && isWriterEnd(one))
   // If the path works, the peer's kernel reports the disconnect.
   if (isPassing) {
     const isCutOff = ({ connection, peer }: MeshEnd): boolean => connection === 'Connected' && !events.passes(side.node, peer)
-    side.isAsking ||= end.isPeerPrimary && !side.isPrimary && side.ends.some(isCutOff)
+    side.isAsking ||= isLastWriter && side.ends.some(isCutOff)
     return loseEnd(mesh, side, end, events)
   }
   // Connections time out one by one. The worst order is simulated: the writer's first.
   const isFirst = end.isPeerPrimary && !side.isPrimary && side.ends.some((other) => other !== end && isSilent(other))
   if (events.nowMs - end.silentSinceMs < events.pingTimeoutMs / (isFirst ? 2 : 1)) return
   loseEnd(mesh, side, end, events)
-  side.isAsking ||= isFirst
+  side.isAsking ||= isFirst && isLastWriter
 }
 
 /** A Primary is frozen in the same change of state, also for a peer without a disk. */

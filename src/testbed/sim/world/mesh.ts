@@ -374,6 +374,12 @@ export function mayOpenMesh(mesh: Mesh, node: number): boolean {
   return hasData && (mesh.isMigrating || !isPrimaryInReach(mesh, side))
 }
 
+/** Seen on DRBD 9.3.3: when a Consistent disk becomes UpToDate, its connected peers of that generation follow. */
+export function raiseWithPeers(mesh: Mesh, side: MeshSide): void {
+  side.disk = 'UpToDate'
+  for (const peer of linkedPeers(mesh, side)) if (peer.disk === 'Consistent' && peer.claim === side.claim) raiseWithPeers(mesh, peer)
+}
+
 export function openMesh(mesh: Mesh, node: number): void {
   const side = meshSideOn(mesh, node)
   if (!side) return
@@ -381,10 +387,8 @@ export function openMesh(mesh: Mesh, node: number): void {
   side.isPrimary = true
   side.leftOut = undefined
   side.mirrors = undefined
-  // Seen on DRBD 9.3.3: the connected replicas of that generation rise with it.
-  const raised = side.disk === 'Consistent' ? [side, ...linkedPeers(mesh, side)] : []
   if (side.disk === 'Consistent' && mesh.hasReconnectRaces === true) for (const end of side.ends) end.isFragile = end.isPeerIncomplete
-  for (const one of raised) if (one.disk === 'Consistent' && one.claim === side.claim) one.disk = 'UpToDate'
+  if (side.disk === 'Consistent') raiseWithPeers(mesh, side)
   if (side.disk === 'Diskless') side.claim = feedOf(mesh, side)?.claim
 }
 
