@@ -79,6 +79,12 @@ describe('the report of a local replica', () => {
     expect([stated(true), stated(false)]).toEqual([[true], [false]])
   })
 
+  test('omits freeze mode towards a replica that the local writer skips', () => {
+    const stated = (peerDiskState: DiskState) =>
+      entriesOf(volumeWith({ b1: { peerDiskState } }, { role: 'Primary' }), first)[0]?.hasFreezeMode
+    expect([stated('UpToDate'), stated('Outdated')]).toEqual([true, false])
+  })
+
   test('counts a cut if the peer is fenced, stated freeze mode, and was disconnected by this agent', () => {
     const alone = replica({ connectionState: 'StandAlone' })
     expect(entriesOf(alone, fenced, cut)).toMatchObject([{ resource: name, peer: 'b1', isOwnUpToDate: true, isCutByForce: true }])
@@ -290,17 +296,24 @@ describe('the entry for a connected peer', () => {
   })
 })
 
-test('a resync target reports its cut of a fenced peer only once its agent has closed that connection', () => {
-  const hasCut = (connectionState: 'StandAlone' | 'Connecting', saved: SavedVolume, diskState: DiskState = 'Inconsistent') => {
+describe('a resync target', () => {
+  const entryOf = (connectionState: 'StandAlone' | 'Connecting', saved: SavedVolume, diskState: DiskState = 'Inconsistent') => {
     const resource = replica({ connectionState })
     const target = { ...resource, volumes: resource.volumes.map((one) => ({ ...one, diskState })) }
-    return entriesOf(target, { ...fenced, format: 6 }, saved)[0]?.repair?.hasCut
+    return entriesOf(target, { ...fenced, format: 6 }, saved)[0]
   }
-  const answers = [
-    hasCut('StandAlone', cut),
-    hasCut('Connecting', cut),
-    hasCut('StandAlone', NEW_VOLUME),
-    hasCut('StandAlone', cut, 'UpToDate'),
-  ]
-  expect(answers).toEqual([true, undefined, undefined, undefined])
+
+  test('reports its cut of a fenced peer only once its agent has closed that connection', () => {
+    const entries = [
+      entryOf('StandAlone', cut),
+      entryOf('Connecting', cut),
+      entryOf('StandAlone', NEW_VOLUME),
+      entryOf('StandAlone', cut, 'UpToDate'),
+    ]
+    expect(entries.map((entry) => entry?.repair?.hasCut)).toEqual([true, undefined, undefined, undefined])
+  })
+
+  test('does not count a statement of freeze mode, because its loss freezes nothing', () => {
+    expect([entryOf('StandAlone', cut)?.isCutByForce, entryOf('StandAlone', cut, 'UpToDate')?.isCutByForce]).toEqual([false, true])
+  })
 })

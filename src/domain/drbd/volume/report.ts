@@ -14,6 +14,7 @@ import {
   isDiskless,
   isDisklessPeer,
   isPausedHere,
+  isSkippedPeer,
   type Resource,
 } from '../model.ts'
 import type { ShownResource } from '../adapter/show.ts'
@@ -77,15 +78,17 @@ export function ownEntries(replica: OwnReplica, isCurrent: boolean, snapshot: Kn
   const isClient = isDiskless(resource)
   const isOwnUpToDate = isUpToDate(resource, isFree) && !saved.suspicion
   // A diskless node may have attached after the fence. It needs no statement, because a frozen writer waits for every replica.
-  const isKnownFrozen = (peer: string): boolean => isClient || statedPeers(saved, membership).has(peer)
+  // A statement towards a resync target may be from before the resync, or from 0.3.0.
+  const isKnownFrozen = (peer: string): boolean =>
+    isClient || (!hasDisk(resource, 'Inconsistent') && statedPeers(saved, membership).has(peer))
   // A complete takeover, here or on the source of this replica, has shown that the peer is frozen or has stopped.
   const isTakenOver = (peer: string): boolean => isSettled(saved.verdict, membership, peer)
   // A Primary that was thawed keeps writing without the peers that it had lost.
   const isWriting = role === 'Primary' && !suspended.fencing
-  // DRBD freezes nothing for the loss of a resync target. The loss of its room still freezes a writer that has a complete replica there.
+  // DRBD freezes nothing for the loss of a resync target or a skipped replica. The loss of its room does, if that has a complete replica.
   const roomOf = ({ peer }: Connection) => memberOf(membership, peer as NodeId)?.room
   const isMissed = (lost: Connection): boolean =>
-    !hasDisk(lost, 'Inconsistent') ||
+    !(hasDisk(lost, 'Inconsistent') || (role === 'Primary' && isSkippedPeer(lost))) ||
     connections.some((one) => roomOf(one) === roomOf(lost) && isConnectedUpToDate(one) && isFreezing(shown, one))
   // A peer stays lost when LINSTOR deletes its connection.
   const removed = [...(memory?.keys() ?? [])].filter((peer) => isLost(peer) && !connections.some((one) => one.peer === peer))
