@@ -3,6 +3,7 @@ import { checkKilled } from '../observer/kills.ts'
 import { violate } from '../observer/violations.ts'
 import { checkStart, checkWriters } from '../observer/writers.ts'
 import { isLive, noteDoom } from '../world/copies.ts'
+import { storagePasses } from '../world/links.ts'
 import { rebootMesh } from '../world/mesh-changes.ts'
 import { closeMesh } from '../world/mesh.ts'
 import { disksOf, hasFreezeModeOn } from '../world/volumes.ts'
@@ -31,7 +32,7 @@ export function kill(world: World, copy: Copy, why: string): void {
   noteDoom(world, copy)
   setCopy(world, copy, 'dead', why)
   if (!world.copies.some((other) => other !== copy && other.vm === copy.vm && other.node === copy.node && isLive(other)))
-    for (const disk of disksOf(world, copy.vm)) closeMesh(disk, copy.node)
+    for (const disk of disksOf(world, copy.vm)) closeMesh(disk, copy.node, (peer) => storagePasses(world, copy.node, peer))
   forget(world, copy)
   if (isEnded) checkKilled(world, copy, why)
 }

@@ -51,7 +51,7 @@ export function turnMesh(mesh: Mesh, events: MeshEvents): void {
   const undecided = up.filter(({ disk }) => disk === 'Consistent')
   for (const [i, a] of up.entries()) for (const b of up.slice(i + 1)) meet(mesh, a, b, events)
   for (const side of up) if (side.disk !== 'Diskless') reviewDisk(mesh, side, events)
-  for (const side of undecided) if (side.disk === 'UpToDate') raiseWithPeers(mesh, side)
+  for (const side of undecided) if (side.disk === 'UpToDate') raiseWithPeers(mesh, side, events.passes)
   for (const side of up) {
     if (side.missedAtMs !== undefined && isReadByWriter(mesh, side)) events.staleRead(mesh, side)
     if (side.isAsking && !side.ends.some(isSilent)) {

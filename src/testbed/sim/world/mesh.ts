@@ -375,9 +375,13 @@ export function mayOpenMesh(mesh: Mesh, node: number): boolean {
 }
 
 /** Seen on DRBD 9.3.3: when a Consistent disk becomes UpToDate, its connected peers of that generation follow. */
-export function raiseWithPeers(mesh: Mesh, side: MeshSide): void {
+export function raiseWithPeers(mesh: Mesh, side: MeshSide, passes = (_a: number, _b: number): boolean => true): void {
   side.disk = 'UpToDate'
-  for (const peer of linkedPeers(mesh, side)) if (peer.disk === 'Consistent' && peer.claim === side.claim) raiseWithPeers(mesh, peer)
+  const peers = linkedPeers(mesh, side)
+  // They follow only a stable node, and one beside a Primary is not.
+  if (!side.isPrimary && peers.some(({ isPrimary }) => isPrimary)) return
+  for (const peer of peers)
+    if (peer.disk === 'Consistent' && peer.claim === side.claim && passes(side.node, peer.node)) raiseWithPeers(mesh, peer, passes)
 }
 
 export function openMesh(mesh: Mesh, node: number): void {
@@ -392,9 +396,14 @@ export function openMesh(mesh: Mesh, node: number): void {
   if (side.disk === 'Diskless') side.claim = feedOf(mesh, side)?.claim
 }
 
-export function closeMesh(mesh: Mesh, node: number): void {
+/** @param reaches the peers that learn of the demotion at once, even if this node is off before their next turn */
+export function closeMesh(mesh: Mesh, node: number, reaches = (_peer: number): boolean => false): void {
   const side = meshSideOn(mesh, node)
   if (!side) return
+  for (const peer of linkedPeers(mesh, side)) {
+    const end = reaches(peer.node) ? endTo(peer, node) : undefined
+    if (end) end.isPeerPrimary = false
+  }
   mesh.changes += 1
   side.isPrimary = false
   side.isFrozen = false
