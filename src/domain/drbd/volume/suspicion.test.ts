@@ -58,6 +58,14 @@ describe('a replica becomes suspect', () => {
     expect(next(undefined, rebooted, { previous, isFenced: (node) => node === 'b1' })).toBe('full')
   })
 
+  test('if it has marks for the second survivor, only if it is not known to equal the first', () => {
+    const back = (a1: End, suspects: readonly string[] = []) => {
+      const previous = volumeWith({ a1, a2: { ...AWAY, outOfSyncKib: 8 } })
+      return next(undefined, volumeWith({ a1: {}, a2: {} }), { previous, isFenced: (node) => node === 'b1' }, suspects)
+    }
+    expect([back({}), back({}, ['a1']), back({ ...AWAY, outOfSyncKib: 8 })]).toEqual([undefined, 'full', 'full'])
+  })
+
   test('if it meets a suspect survivor with such writes, only if another survivor is current', () => {
     const previous = volumeWith({ a1: { ...AWAY, outOfSyncKib: 8 }, a2: AWAY })
     const back = (said: Said) =>

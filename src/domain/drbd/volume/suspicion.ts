@@ -145,12 +145,16 @@ function unsharedWrites(reading: RepairReading, isSuspect: (peer: string) => boo
   const { resource, previous, self, isFenced } = reading
   if (!isFenced(self) || previous === undefined || previous.resyncs !== resource.resyncs || !isComplete(resource)) return undefined
   const hasCurrentSurvivor = resource.connections.some(({ peer }) => reading.reportOf(peer)?.ends.some(isCurrentReplica))
-  const met = resource.connections.find((now) => {
-    const before = connectionTo(previous, now.peer)
-    const isIdle = now.volumes.every(({ replicationState }) => replicationState === 'Established') && before?.resyncs === now.resyncs
-    const hadMarks = before !== undefined && before.connectionState !== 'Connected' && markedKib(before) > 0
-    return !isFenced(now.peer) && (hasCurrentSurvivor || !isSuspect(now.peer)) && hadMarks && isIdle && isComplete(now)
-  })
+  const survivors = resource.connections.filter((one) => !isFenced(one.peer) && isComplete(one))
+  const hadMarks = ({ peer }: Connection): boolean => {
+    const before = connectionTo(previous, peer)
+    return before !== undefined && before.connectionState !== 'Connected' && markedKib(before) > 0
+  }
+  // Such writes are marked for every survivor. Marks for only one are writes that the other has too, or has sent in a resync.
+  if (survivors.some((one) => isConnectedUpToDate(one) && !isSuspect(one.peer) && !hadMarks(one) && markedKib(one) === 0)) return undefined
+  const isIdle = ({ peer, volumes, resyncs }: Connection): boolean =>
+    volumes.every(({ replicationState }) => replicationState === 'Established') && connectionTo(previous, peer)?.resyncs === resyncs
+  const met = survivors.find((one) => (hasCurrentSurvivor || !isSuspect(one.peer)) && hadMarks(one) && isIdle(one))
   return met && (markedKib(met) > 0 ? 'marks' : 'full')
 }
 
