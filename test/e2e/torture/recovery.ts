@@ -143,8 +143,6 @@ async function intervene(site: Site, { volume: name, kind }: Failure): Promise<v
   if (kind === 'lasting alarm') return settleDoubt(site, volume)
   if (site.linstor.isMigrating(name)) {
     await endMigration(site, volume)
-    // An idle VM would look frozen.
-    writeFileSync(wakeFile(site, volume), '')
     await sleep(stretched(CHOICE_MS), undefined, { signal: site.signal })
     if (isWriting(site, volume) && !(await drbdProblems(site)).has(volume)) return undefined
   }
@@ -158,6 +156,8 @@ async function operate(site: Site, failures: readonly Failure[], print: (line: s
     print(`  OPERATOR for ${failure.volume}: ${failure.text}`)
     await intervene(site, failure)
   }
+  // An idle VM would look frozen.
+  for (const volume of VOLUMES) if (failures.some((one) => one.volume === volume.name)) writeFileSync(wakeFile(site, volume), '')
   const alarms = failures.filter(({ kind }) => kind === 'lasting alarm')
   const others = failures.filter((one) => !alarms.includes(one))
   const wasChosen = ({ volume }: Failure): boolean => alarms.some((alarm) => alarm.volume === volume)
