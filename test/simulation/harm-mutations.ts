@@ -6,7 +6,7 @@ export const harmMutations: readonly ScenarioMutation[] = [
   {
     name: 'a room that overrules a false confirmation keeps its taints',
     edits: [
-      edit('app/agent/fences/coordinator.ts#hasLeftovers', 'cause.overrules !== undefined', 'false'),
+      edit('app/agent/fences/coordinator.ts#hasLeftovers', "now.cause.kind !== 'fence'", "now.cause.kind === 'no-op'"),
       edit('app/agent/fences/coordinator.ts#hasLeftovers', '|| member.lastFence !== lastFence', ''),
     ],
     scenario: 'false-confirmation-reaches-the-api-first',
