@@ -79,12 +79,6 @@ describe('the report of a local replica', () => {
     expect([stated(true), stated(false)]).toEqual([[true], [false]])
   })
 
-  test('omits freeze mode towards a replica that the local writer skips', () => {
-    const stated = (peerDiskState: DiskState) =>
-      entriesOf(volumeWith({ b1: { peerDiskState } }, { role: 'Primary' }), first)[0]?.hasFreezeMode
-    expect([stated('UpToDate'), stated('Outdated')]).toEqual([true, false])
-  })
-
   test('counts a cut if the peer is fenced, stated freeze mode, and was disconnected by this agent', () => {
     const alone = replica({ connectionState: 'StandAlone' })
     expect(entriesOf(alone, fenced, cut)).toMatchObject([{ resource: name, peer: 'b1', isOwnUpToDate: true, isCutByForce: true }])

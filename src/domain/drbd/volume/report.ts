@@ -14,7 +14,6 @@ import {
   isDiskless,
   isDisklessPeer,
   isPausedHere,
-  isSkippedPeer,
   type Resource,
 } from '../model.ts'
 import type { ShownResource } from '../adapter/show.ts'
@@ -85,10 +84,10 @@ export function ownEntries(replica: OwnReplica, isCurrent: boolean, snapshot: Kn
   const isTakenOver = (peer: string): boolean => isSettled(saved.verdict, membership, peer)
   // A Primary that was thawed keeps writing without the peers that it had lost.
   const isWriting = role === 'Primary' && !suspended.fencing
-  // DRBD freezes nothing for the loss of a resync target or a skipped replica. The loss of its room does, if that has a complete replica.
+  // DRBD freezes nothing for the loss of a resync target. The loss of its room still freezes a writer that has a complete replica there.
   const roomOf = ({ peer }: Connection) => memberOf(membership, peer as NodeId)?.room
   const isMissed = (lost: Connection): boolean =>
-    !(hasDisk(lost, 'Inconsistent') || (role === 'Primary' && isSkippedPeer(lost))) ||
+    !hasDisk(lost, 'Inconsistent') ||
     connections.some((one) => roomOf(one) === roomOf(lost) && isConnectedUpToDate(one) && isFreezing(shown, one))
   // A peer stays lost when LINSTOR deletes its connection.
   const removed = [...(memory?.keys() ?? [])].filter((peer) => isLost(peer) && !connections.some((one) => one.peer === peer))
