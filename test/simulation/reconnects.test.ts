@@ -162,6 +162,26 @@ test('each of two suspect replicas costs one full copy, although DRBD prefers th
   expect(site.world.volumes.flatMap(({ sides }) => sides.flatMap(({ ends }) => ends)).some(({ isPaused }) => isPaused)).toBe(false)
 })
 
+test.each([
+  ['is repaired from the other one', ['a1'], 1, []],
+  ['does not overwrite another suspect one', ['a1', 'b1'], 0, ['vm0 on a1', 'vm0 on b1']],
+])('a suspect replica whose node loses its state directory %s', async (_, suspects, copies, left) => {
+  const site = await siteOf({ volumes: [{ home: 'b2', replicas: ['a1', 'b1'] }] })
+  site.apply({ kind: 'suspension', isSuspended: true })
+  await site.wait(2_000)
+  for (const target of suspects) {
+    site.apply({ kind: 'storage', how: 'skip', target })
+    Object.assign(meshSideOn(site.world.volumes[0] as Mesh, indexOf(site, target)) ?? {}, { missesNextWrite: true })
+    await site.wait(3_000)
+  }
+  expect(site.suspects).toEqual(suspects.map((node) => `vm0 on ${node}`))
+  site.apply({ kind: 'disk', target: 'a1', how: 'dead' })
+  site.apply({ kind: 'power-on', target: 'a1' })
+  site.apply({ kind: 'suspension', isSuspended: false, at: 'b2' })
+  await site.wait(200_000)
+  expect([countOf(site, 'drbd copy-all'), site.suspects]).toEqual([copies, left])
+})
+
 test('the marks that a resync leaves for a third replica cause no alarm and no copy, also after a restart of the agent', async () => {
   const site = await siteOf({ volumes: [{ home: 'b2', replicas: ['a1', 'a2', 'b1'] }] })
   const volume = site.world.volumes[0] as Mesh

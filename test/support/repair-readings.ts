@@ -70,9 +70,11 @@ export function repairReading(
       return ends && { ends, receivedAtMs: nowMs }
     },
     isFenced: () => false,
+    wasFencedWith: () => false,
     isTakenOver: () => false,
     isChosenOver: () => false,
     isRemembered: () => true,
+    incarnationOf: () => 'first',
     nowMs,
     ...change,
   }

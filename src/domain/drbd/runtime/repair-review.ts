@@ -1,7 +1,14 @@
 /** Applies the rules for suspect replicas to one reading of a volume. Adapter shell. */
 import { type Connection, isSameData, isDisklessPeer } from '../model.ts'
 import { isCurrentReplica } from '../../../consensus/wire/storage-report.ts'
-import { type AccusationReading, accusedInFull, nextAccusations, nextUnsavedMarks, suspectPeers } from '../volume/accusations.ts'
+import {
+  type AccusationReading,
+  accusedInFull,
+  nextAccusations,
+  nextKeepers,
+  nextUnsavedMarks,
+  suspectPeers,
+} from '../volume/accusations.ts'
 import { nextBitmapUuids } from '../volume/bitmap-uuids.ts'
 import { isWriting, nextMirrors } from '../volume/old-generation.ts'
 import { nextProgress } from '../volume/resync-progress.ts'
@@ -12,7 +19,7 @@ import { accusationIn, endTo, nextSuspicion } from '../volume/suspicion.ts'
 import type { UpVolume } from './volume.ts'
 import type { Volumes } from './volumes.ts'
 
-export type RepairFacts = Pick<AccusationReading, 'self' | 'reportOf' | 'isFenced' | 'isTakenOver' | 'nowMs'> & {
+export type RepairFacts = Omit<AccusationReading, 'resource' | 'previous' | 'isSuspect' | 'isChosenOver' | 'isRemembered'> & {
   /** Whether an operator has accepted this replica for the present fence of that peer. */
   readonly isApprovedOver: (peer: string) => boolean
   /** Whether this agent may close and open the connection to that peer, if nothing is wrong with the volume. */
@@ -23,7 +30,7 @@ export type RepairFacts = Pick<AccusationReading, 'self' | 'reportOf' | 'isFence
 
 export function reviewRepair(volume: UpVolume, volumes: Volumes, facts: RepairFacts): void {
   const { resource, previous, lastWriting, saved } = volume
-  const { self, reportOf, isFenced, isTakenOver, nowMs } = facts
+  const { self, reportOf, isFenced, wasFencedWith, isTakenOver, incarnationOf, nowMs } = facts
   // An operator may choose this replica before its agent hears of an accusation. The choice stands, so the other replicas need a full copy.
   const isOverruled = (peer: string): boolean => facts.isApprovedOver(peer) && accusationIn(endTo(reportOf(peer), self)) !== undefined
   const overruled = resource.connections.map(({ peer }) => peer).filter(isOverruled)
@@ -39,7 +46,9 @@ export function reviewRepair(volume: UpVolume, volumes: Volumes, facts: RepairFa
     self,
     reportOf,
     isFenced,
+    wasFencedWith,
     isTakenOver,
+    incarnationOf,
     nowMs,
     resource,
     previous,
@@ -50,7 +59,8 @@ export function reviewRepair(volume: UpVolume, volumes: Volumes, facts: RepairFa
     isRemembered: (peer: string) => saved.memory?.has(peer) === true,
   }
   const { mirrors, leftOut } = nextMirrors(saved.mirrors, reading, lastWriting)
-  const unaccused = leftOut.filter((peer) => !known?.has(peer))
+  const { keepers, forgotten } = nextKeepers(saved.keepers, reading)
+  const unaccused = [...leftOut, ...forgotten].filter((peer) => !known?.has(peer))
   const accusations = nextAccusations({ ...saved, accused: accusedInFull(known, unaccused, nowMs) }, reading)
   const suspects = suspectPeers(resource, accusations.accused, (peer) => reportOf(peer)?.ends)
   const suspicion = nextSuspicion(saved.suspicion, reading, (peer) => suspects.has(peer) || volume.suspects.has(peer))
@@ -60,6 +70,7 @@ export function reviewRepair(volume: UpVolume, volumes: Volumes, facts: RepairFa
   const change = {
     ...accusations,
     unsavedMarks: nextUnsavedMarks(saved.unsavedMarks, reading),
+    keepers,
     mirrors,
     suspicion,
     rollbackSource: suspicion && (source?.peer ?? self),

@@ -125,9 +125,11 @@ export class VolumeReview {
       self: this.#self,
       reportOf,
       isFenced: (peer) => !isUnfenced(peer),
+      wasFencedWith: (peer) => now !== undefined && memberOf(now, peer as NodeId)?.lastFence === state.epoch.own?.lastFence,
       isApprovedOver: (peer) =>
         now !== undefined && saved.approval?.fences.has(peer) === true && approvedBy(saved.approval, now) !== undefined,
       isTakenOver: (peer) => now !== undefined && isSettled(verdict, now, peer),
+      incarnationOf: (peer) => now && memberOf(now, peer as NodeId)?.incarnation,
       mayReconnect: (peer) => [this.#self, peer].every(isVoter) && this.mayRepair() && !state.brakes.isDryRun && !mayMigrate(),
       ownPriority: () => this.#options.priorities?.priorityOf(name) ?? 0,
       nowMs,
@@ -234,6 +236,8 @@ export class VolumeReview {
       if (!membership) return otherwise
       return question(this.storageFacts(membership, snapshot && this.entries(volume, snapshot, membership), peers.notes), volume.name)
     }
+    // Until a new state directory has joined, no peer tells it of a suspicion that the former one kept.
+    const hasJoined = state().epoch.own?.incarnation === state().self.incarnation
     const mayCopyInFull = (peer: string): boolean =>
       takeTurnToCopy(volume, volumes.up, peers.all.complete.get(peer as NodeId)?.entries ?? [], nowMs())
     return {
@@ -243,7 +247,7 @@ export class VolumeReview {
       unready: volume.unready,
       stalls: volume.stalls,
       refusals: volume.refusals,
-      copies: this.mayRepair() ? { lastCopy: volume.lastCopy(nowMs()), mayCopyInFull } : undefined,
+      copies: hasJoined && this.mayRepair() ? { lastCopy: volume.lastCopy(nowMs()), mayCopyInFull } : undefined,
       dueBitmapUuid: () => takeTurnToReconnect(volume, volumes.up, nowMs()),
       acked: volumes.acked,
       reports: peers.all,

@@ -57,7 +57,7 @@ export function storageProof(facts: StorageFacts, resources: readonly string[]):
     )
     if (lost.every(({ entry }) => entry.isClient))
       return { isProved: false, reason: `no survivor has a replica of ${resource} that was connected to the lost side` }
-    // No peer states freeze mode towards a resync target. The statement towards a complete replica is enough.
+    // A resync target counts no statement of freeze mode. The statement towards a complete replica is enough.
     const isCutByTarget = ({ peer, repair }: StorageEntry): boolean =>
       repair?.hasCut === true && lost.some(({ entry }) => entry.peer === peer && entry.isOwnUpToDate && entry.isCutByForce)
     const open = lost.find(({ entry }) => !entry.isCutByForce && !isCutByTarget(entry) && !facts.isStopped(entry.peer as NodeId))

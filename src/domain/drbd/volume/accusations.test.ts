@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest'
 import { AWAY, type End, repairReading, volumeWith, WRITER } from '../../../../test/support/repair-readings.ts'
 import type { Resource } from '../model.ts'
-import { type Accusations, accusedInFull, nextAccusations } from './accusations.ts'
+import { type Accusations, accusedInFull, nextAccusations, nextKeepers } from './accusations.ts'
 
 const withB1 = (b1: End, own: Parameters<typeof volumeWith>[1] = {}, a2 = WRITER) => volumeWith({ b1, a2 }, own)
 const healthy = withB1({})
@@ -90,6 +90,16 @@ describe('a peer is accused', () => {
     expect([returned(true), returned(false)]).toEqual([undefined, 'full'])
   })
 
+  test('nor for marks that appeared when this node and the writer were fenced, unless this node is un-fenced first', () => {
+    const away = withB1({ ...AWAY, outOfSyncKib: 4 }, {}, { ...WRITER, peerRole: 'Secondary' })
+    const needIf = (fenced, fencedAtReturn = fenced) => {
+      const awaited = next(away, { previous: withB1(AWAY), isFenced: (node) => fenced.includes(node) })
+      return need(healthy, { previous: away, isFenced: (node) => fencedAtReturn.includes(node) }, awaited)
+    }
+    expect([needIf(['a1', 'a2']), needIf(['a1', 'a2'], [])]).toEqual([undefined, 'full'])
+    expect([needIf(['a1']), needIf(['a2']), needIf(['a1', 'a2', 'b1'])]).toEqual(['full', 'full', 'full'])
+  })
+
   test('in full if a new agent found it Outdated beside marks, and it became UpToDate without a resync', () => {
     const outdated = withB1({ peerDiskState: 'Outdated', outOfSyncKib: 4 })
     const after = (previous: Resource | undefined) => need(healthy, { previous: outdated }, next(outdated, { previous }))
@@ -149,4 +159,23 @@ test.each([
   ['was chosen by an operator', { isChosen: true }, undefined],
 ] as const)('an accusation of a peer whose agent %s', (_, repair, left) => {
   expect(need(healthy, { said: repair ? { b1: { repair } } : {}, nowMs: 1 }, { accused: accusedInFull(undefined, ['b1'], 0) })).toBe(left)
+})
+
+describe('the suspicion that a peer keeps', () => {
+  const after = (before, b1, incarnation = 'first') =>
+    nextKeepers(before, repairReading('a1', healthy, { said: b1 && { b1 }, incarnationOf: () => incarnation }))
+  const { keepers } = after(undefined, { isOwnUpToDate: false, repair: { suspicion: 'full' } })
+
+  test('is remembered until that state directory reports a complete replica', () => {
+    const notUp = { isOwnUpToDate: false, repair: { isUnready: true } }
+    expect([undefined, notUp, {}].map((b1) => after(keepers, b1).keepers?.get('b1'))).toEqual(['first', 'first', undefined])
+  })
+
+  test('is reported as forgotten once, when a new state directory joins', () => {
+    expect([after(keepers, {}, 'second'), after(undefined, {}, 'second')]).toEqual([{ forgotten: ['b1'] }, { forgotten: [] }])
+  })
+
+  test('is not remembered by a diskless node', () => {
+    expect(nextKeepers(keepers, repairReading('a2', volumeWith({ b1: {} }, { disk: 'Diskless' }))).keepers).toBeUndefined()
+  })
 })

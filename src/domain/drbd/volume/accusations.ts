@@ -10,6 +10,7 @@
  *   a replica   a diskless node accuses the peer; that node may give up the volume at any time       a full copy
  *   a replica   DRBD resynced the peer from this replica, which is suspect                           a full copy
  *   a replica   an operator chose this replica although it was suspect, or differed                  a full copy
+ *   a replica   the peer's agent kept a suspicion, and has lost its state directory since            a full copy
  *   a writer    it resumed without the peer in the old data generation (old-generation.ts)           a full copy
  *
  * A disturbance turns `marks` into a full copy, as it does for a suspicion.
@@ -49,6 +50,8 @@ export interface Accusations {
   readonly accused?: ReadonlyMap<string, Accusation> | undefined
   /** Peers that have missed writes while they were away or Outdated, so that a resync must follow their return. */
   readonly awaitingResync?: ReadonlySet<string> | undefined
+  /** Those among them that missed only what `isGivenUpFor` allows. Not saved. */
+  readonly excused?: ReadonlySet<string> | undefined
 }
 
 export interface AccusationReading extends RepairReading {
@@ -56,6 +59,8 @@ export interface AccusationReading extends RepairReading {
   readonly isSuspect: boolean
   /** The peer has, or may still have, a replica of the volume. */
   readonly isRemembered: (peer: string) => boolean
+  /** Identifies the state directory of a member. */
+  readonly incarnationOf: (peer: string) => string | undefined
 }
 
 /** For peers whose fault no mark covers. */
@@ -73,6 +78,7 @@ export function nextAccusations(before: Accusations, reading: AccusationReading)
   const { resource, nowMs, isRemembered } = reading
   const accused = new Map([...(before.accused ?? [])].filter(([peer]) => !connectionTo(resource, peer) && isRemembered(peer)))
   const awaitingResync = new Set([...(before.awaitingResync ?? [])].filter((peer) => !connectionTo(resource, peer) && isRemembered(peer)))
+  const excused = new Set<string>()
   for (const connection of resource.connections) {
     if (isDisklessPeer(connection)) continue
     const { peer } = connection
@@ -86,15 +92,45 @@ export function nextAccusations(before: Accusations, reading: AccusationReading)
         : missesWrites(connection, reading) || isWrittenAround(resource, connection)
     )
       awaitingResync.add(peer)
+    const wasExcused = before.excused?.has(peer) === true && reading.isFenced(reading.self)
+    if (awaitingResync.has(peer) && (wasExcused || !wasAwaited) && isGivenUpFor(peer, reading)) excused.add(peer)
     const known = before.accused?.get(peer)
-    const seen = isDiskless(resource) ? undefined : sighting(connection, wasAwaited && !isUndecided, reading)
+    const seen = isDiskless(resource) ? undefined : sighting(connection, wasAwaited && !isUndecided && !wasExcused, reading)
     const found = seen && known?.need !== 'full' ? { ...seen, signal: known?.signal ?? seen.signal, atMs: nowMs } : known
     if (found === undefined) continue
     const accusation = found.need === 'marks' && isDisturbedAfter(found.signal, reading) ? { ...found, need: 'full' as const } : found
     if (!isHandedOver(accusation, connection, reading))
       accused.set(peer, isRelayed(peer, reading) ? { ...accusation, isRelayed: true } : accusation)
   }
-  return { accused: accused.size > 0 ? accused : undefined, awaitingResync: awaitingResync.size > 0 ? awaitingResync : undefined }
+  return { accused: unlessEmpty(accused), awaitingResync: unlessEmpty(awaitingResync), excused: unlessEmpty(excused) }
+}
+
+const unlessEmpty = <T extends { readonly size: number }>(items: T): T | undefined => (items.size > 0 ? items : undefined)
+
+/**
+ * An accusation ends once the peer's agent has saved the suspicion, which would then be lost with that state directory. So the other
+ * replicas remember the incarnation that keeps it. One that has missed the repair causes a needless copy.
+ * @returns also the peers that have a new incarnation.
+ */
+export function nextKeepers(
+  before: ReadonlyMap<string, string> | undefined,
+  { resource, reportOf, isRemembered, incarnationOf }: AccusationReading,
+): { readonly keepers: ReadonlyMap<string, string> | undefined; readonly forgotten: readonly string[] } {
+  // A diskless node may give up the volume at any time, and would not see the repair.
+  if (isDiskless(resource)) return { keepers: undefined, forgotten: [] }
+  const keepers = new Map([...(before ?? [])].filter(([peer]) => connectionTo(resource, peer) ?? isRemembered(peer)))
+  const forgotten: string[] = []
+  for (const { peer } of resource.connections) {
+    const [end, known] = [reportOf(peer)?.ends[0], keepers.get(peer)]
+    const isSuspect = end?.repair?.suspicion !== undefined
+    const incarnation = isSuspect || known !== undefined ? incarnationOf(peer) : undefined
+    if (incarnation === undefined) continue
+    if (known !== undefined && known !== incarnation) forgotten.push(peer)
+    if (isSuspect) keepers.set(peer, incarnation)
+    // A volume that is not up yet reports no suspicion.
+    else if (known !== incarnation || end?.isOwnUpToDate === true || end?.isClient === true) keepers.delete(peer)
+  }
+  return { keepers: unlessEmpty(keepers), forgotten }
 }
 
 const isRelayed = (peer: string, { resource, reportOf }: RepairReading): boolean =>
@@ -207,6 +243,12 @@ const missesWrites = (connection: Connection, reading: AccusationReading): boole
   !hasDisk(connection, 'Inconsistent') &&
   // A new process has not seen the marks grow.
   (hasGainedMarks(connection, reading, true) || (reading.previous === undefined && isSkippedPeer(connection) && markedKib(connection) > 0))
+
+/** The forced demotion of a fenced writer marks its hanging writes. A survivor does not need them, so this replica is repaired instead. */
+const isGivenUpFor = (peer: string, { resource, previous, self, isFenced }: RepairReading): boolean =>
+  isFenced(self) &&
+  !isFenced(peer) &&
+  [resource, previous].every((one) => one?.connections.every((end) => end.peerRole !== 'Primary' || isFenced(end.peer)))
 
 /** A Primary that waits to send its bitmap only marks its writes. If that hangs, a reconnect can erase the marks. */
 const isWrittenAround = ({ role }: Resource, connection: Connection): boolean =>

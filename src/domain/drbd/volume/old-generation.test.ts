@@ -42,6 +42,7 @@ test('so is one that it had left behind, if that has caught up meanwhile', () =>
     return nextMirrors({ peers: ['a1', 'b1'], hasLostAll: false }, reading, writer({})).leftOut
   }
   expect([after({}), after({ isOwnUpToDate: false }), after({}, true)]).toEqual([['b2'], [], []])
+  expect(after({ peer: 'a1', isPeerUpToDate: true }, true)).toEqual(['b2'])
 })
 
 test('a replica that was Consistent just before its loss is left out too', () => {

@@ -59,7 +59,9 @@ export function nextMirrors(
   const wasMirror = (peer: string): boolean => before?.peers.includes(peer) === true
   const hasRegainedOne = before?.peers.some((peer) => isConnectedTo(resource, peer) && wasLost(peer, resource, lastWriting)) === true
   // During the freeze, another replica can have resynced one that the writer had left behind.
-  const hasCaughtUp = (peer: string): boolean => !isFenced(peer) && reportOf(peer)?.ends[0]?.isOwnUpToDate === true
+  // A fenced one calls itself UpToDate until it has met another.
+  const hasCaughtUp = (peer: string): boolean =>
+    reportOf(peer)?.ends.some((end) => end.isOwnUpToDate && (!isFenced(peer) || (wasMirror(end.peer) && end.isPeerUpToDate))) === true
   const names = new Set([...(before?.peers ?? []), ...resource.connections.map(({ peer }) => peer)])
   const absent = [...names].filter((peer) => !isConnectedTo(resource, peer) && (wasMirror(peer) || hasCaughtUp(peer)))
   // The writes that hung go only to the former replicas. Their marks for a late one count only if no handshake with it follows.

@@ -97,6 +97,11 @@ describe('the report of a local replica', () => {
     expect(entriesOf(replica(), first, cut, true)).toMatchObject([{ isUnlocked: false }])
   })
 
+  test('confirms no peer whose resync is still awaited', () => {
+    const isConfirmed = (awaitingResync) => entriesOf(volumeWith({ b1: {} }), first, { ...NEW_VOLUME, awaitingResync })[0]?.isPeerUpToDate
+    expect([new Set(['b1']), undefined].map(isConfirmed)).toEqual([false, true])
+  })
+
   test('includes a replica without connections', () => {
     expect(entriesOf({ ...replica(), connections: [] }, first)).toMatchObject([{ peer: '', isConnected: false }])
   })

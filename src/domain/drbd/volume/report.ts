@@ -101,7 +101,6 @@ export function ownEntries(replica: OwnReplica, isCurrent: boolean, snapshot: Kn
     // A diskless node that attached after `linstor node lost` knows the peer only from reports, and has nothing to cut.
     const isCut = saved.touched.has(peer) || (isClient && connection === undefined)
     const isKeptOut = isClosed && fenced.has(peer)
-    const isPeerSkipped = hasSkipped(replica, peer, connection)
     return {
       resource: name,
       peer,
@@ -110,12 +109,12 @@ export function ownEntries(replica: OwnReplica, isCurrent: boolean, snapshot: Kn
       isPrimary: role === 'Primary',
       isFrozen: suspended.fencing || saved.frozen !== undefined,
       isConnected,
-      isPeerUpToDate: isConnected && isConnectedUpToDate(connection) && !isPeerSkipped && !saved.accused?.has(peer),
+      isPeerUpToDate: isConnected && isConnectedUpToDate(connection) && !saved.accused?.has(peer) && !saved.awaitingResync?.has(peer),
       hasFreezeMode:
         mayFreeze && connection !== undefined && isFreezing(shown, connection) && (isConnected || !isWriting) && isMissed(connection),
       isUnlocked: isFree && isLost(peer),
       isCutByForce: isKeptOut && ((isCut && isKnownFrozen(peer)) || isTakenOver(peer)),
-      ...(hasDiskFlags && isPeerSkipped && { isPeerSkipped }),
+      ...(hasDiskFlags && hasSkipped(replica, peer, connection) && { isPeerSkipped: true }),
       ...(hasDiskFlags && isDetached(resource) && !isComingUp && { isDetached: true }),
       ...(hasLosses && isConnected && { losses: connection.losses ?? 0 }),
       ...(hasDiskFlags && repairFields(replica, peer, connection, isKeptOut && isCut)),

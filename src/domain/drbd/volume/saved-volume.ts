@@ -49,6 +49,8 @@ export interface SavedVolume extends Accusations {
   readonly suspicion?: Suspicion | undefined
   /** With a suspicion: the node under whose name 0.3.0 finds it after a rollback (state-file.ts). */
   readonly rollbackSource?: string | undefined
+  /** See `nextKeepers`. */
+  readonly keepers?: ReadonlyMap<string, string> | undefined
   /** See `nextDiffering`. */
   readonly differing?: ReadonlySet<string> | undefined
   readonly staleMarks?: StaleMarks | undefined

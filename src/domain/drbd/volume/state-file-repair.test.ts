@@ -53,6 +53,11 @@ test('a new process does not rely on marks, and a new boot not on a copy', () =>
   expect([...(restarted(marks).memory?.keys() ?? [])]).toEqual(['a1'])
 })
 
+test('the state directory that keeps a suspicion is remembered after a reboot', () => {
+  const keepers = new Map([['a1', 'first']])
+  expect(rebooted({ ...known, keepers }).keepers).toEqual(keepers)
+})
+
 test('the file names the awaited resyncs, and holds no empty list', () => {
   expect(JSON.stringify(repairAsJson({ ...known, suspicion: { kind: 'full' } }))).not.toContain('[]')
   expect(JSON.stringify(repairAsJson({ ...known, awaitingResync: new Set(['a1']) }))).toContain('["a1"]')

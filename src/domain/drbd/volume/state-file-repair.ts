@@ -9,54 +9,32 @@ import type { SavedVolume } from './saved-volume.ts'
 type Fields = Readonly<Record<string, unknown>>
 
 const listOf = (peers: Iterable<string> | undefined): readonly string[] | undefined => {
-  const list = [...(peers ?? [])]
-  return list.length > 0 ? list : undefined
+  const list = peers && [...peers]
+  return list?.length === 0 ? undefined : list
 }
 
 const setOf = (value: unknown): ReadonlySet<string> | undefined =>
   Array.isArray(value) && value.length > 0 ? new Set(value.map(String)) : undefined
 
 /** A new process cannot show that marks still cover a fault, so the need is not stored. */
-export function repairAsJson({
-  suspicion,
-  rollbackSource,
-  accused,
-  awaitingResync,
-  differing,
-  staleMarks,
-  unsavedMarks,
-  mirrors,
-  unread,
-  paused,
-  prefersRemote,
-}: SavedVolume): object | undefined {
-  if (
-    !suspicion &&
-    !accused &&
-    !awaitingResync &&
-    !differing &&
-    !staleMarks &&
-    !unsavedMarks &&
-    !mirrors &&
-    !prefersRemote &&
-    !unread?.size &&
-    !paused?.size
-  )
-    return undefined
-  return {
+export function repairAsJson(saved: SavedVolume): object | undefined {
+  const { suspicion, rollbackSource, accused, keepers, staleMarks, mirrors } = saved
+  const fields = {
     ...(suspicion && { suspicion: suspicion.kind, rollbackSource }),
     accused: listOf(accused?.keys()),
-    chosenOver: listOf([...(accused ?? [])].flatMap(([peer, { isChosen }]) => (isChosen ? [peer] : []))),
-    awaitingResync: listOf(awaitingResync),
-    differing: listOf(differing),
+    chosenOver: accused && listOf([...accused].flatMap(([peer, { isChosen }]) => (isChosen ? [peer] : []))),
+    keepers: keepers && Object.fromEntries(keepers),
+    awaitingResync: listOf(saved.awaitingResync),
+    differing: listOf(saved.differing),
     staleMarks: staleMarks && Object.fromEntries(staleMarks),
-    unsavedMarks: listOf(unsavedMarks),
+    unsavedMarks: listOf(saved.unsavedMarks),
     mirrors: listOf(mirrors?.peers),
     ...(mirrors?.hasLostAll === true && { hasLostAll: true }),
-    unread: listOf(unread),
-    paused: listOf(paused),
-    prefersRemote,
+    unread: listOf(saved.unread),
+    paused: listOf(saved.paused),
+    prefersRemote: saved.prefersRemote,
   }
+  return Object.values(fields).some((value) => value !== undefined) ? fields : undefined
 }
 
 /**
@@ -105,6 +83,7 @@ export function repairOf(saved: SavedVolume, file: Fields, name: string, isSameB
   const unsavedMarks = setOf(stored['unsavedMarks'])
   const lostMarks = isSameBoot ? undefined : unsavedMarks
   const stale = Object.entries(fieldsOf((isSameBoot ? stored['staleMarks'] : undefined) ?? {}, `repair.${name}.staleMarks`))
+  const keepers = Object.entries(fieldsOf(stored['keepers'] ?? {}, `repair.${name}.keepers`))
   const fields: Partial<SavedVolume> = {
     memory,
     suspicion:
@@ -119,6 +98,7 @@ export function repairOf(saved: SavedVolume, file: Fields, name: string, isSameB
       [...(setOf(stored['accused']) ?? []), ...(lostMarks ?? [])].filter((peer) => !chosenOver?.has(peer)),
       -Infinity,
     ),
+    keepers: keepers.length > 0 ? new Map(keepers.map(([peer, incarnation]) => [peer, String(incarnation)])) : undefined,
     awaitingResync: setOf(stored['awaitingResync']),
     differing: setOf(stored['differing']),
     staleMarks: stale.length > 0 ? new Map(stale.map(([peer, kib]) => [peer, Number(kib) || 0])) : undefined,

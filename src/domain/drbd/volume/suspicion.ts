@@ -65,6 +65,8 @@ export interface RepairReading {
   readonly self: string
   readonly reportOf: (peer: string) => PeerReport | undefined
   readonly isFenced: (peer: string) => boolean
+  /** The last fence of that peer was also the last one of this node. */
+  readonly wasFencedWith: (peer: string) => boolean
   /** The takeover from the fenced peer is complete, so a writer may continue without it. */
   readonly isTakenOver: (peer: string) => boolean
   /** An operator has chosen this replica over that peer, whose accusation is older than that. */
@@ -151,7 +153,9 @@ function unsharedWrites(reading: RepairReading, isSuspect: (peer: string) => boo
     return before !== undefined && before.connectionState !== 'Connected' && markedKib(before) > 0
   }
   // Such writes are marked for every survivor. Marks for only one are writes that the other has too, or has sent in a resync.
-  if (survivors.some((one) => isConnectedUpToDate(one) && !isSuspect(one.peer) && !hadMarks(one) && markedKib(one) === 0)) return undefined
+  // But a peer that was fenced with this node may have had them too, until its repair.
+  const isEqual = (one: Connection): boolean => isConnectedUpToDate(one) && !hadMarks(one) && markedKib(one) === 0
+  if (survivors.some((one) => isEqual(one) && !isSuspect(one.peer) && !reading.wasFencedWith(one.peer))) return undefined
   const isIdle = ({ peer, volumes, resyncs }: Connection): boolean =>
     volumes.every(({ replicationState }) => replicationState === 'Established') && connectionTo(previous, peer)?.resyncs === resyncs
   const met = survivors.find((one) => (hasCurrentSurvivor || !isSuspect(one.peer)) && hadMarks(one) && isIdle(one))
