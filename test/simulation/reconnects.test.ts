@@ -162,6 +162,18 @@ test('each of two suspect replicas costs one full copy, although DRBD prefers th
   expect(site.world.volumes.flatMap(({ sides }) => sides.flatMap(({ ends }) => ends)).some(({ isPaused }) => isPaused)).toBe(false)
 })
 
+test('two replicas that have marks only for each other are repaired without an operator or a full copy', async () => {
+  const site = await siteOf({ volumes: [{ home: 'a1', replicas: ['a1', 'b1', 'b2'] }] })
+  const volume = site.world.volumes[0] as Mesh
+  const ends = volume.sides.slice(1).flatMap((side) => side.ends.filter(({ peer }) => peer !== indexOf(site, 'a1')))
+  for (const end of ends) end.marks = 5
+  volume.changes += 1
+  await site.wait(2_000)
+  expect(site.suspects).toEqual(['vm0 on b1', 'vm0 on b2'])
+  await site.wait(20_000)
+  expect([site.suspects, countOf(site, 'drbd copy-marked'), countOf(site, 'drbd copy-all')]).toEqual([[], 1, 0])
+})
+
 test.each([
   ['is repaired from the other one', ['a1'], 1, []],
   ['does not overwrite another suspect one', ['a1', 'b1'], 0, ['vm0 on a1', 'vm0 on b1']],

@@ -124,8 +124,8 @@ export function nextSuspicion(
     default:
       if (isDisturbedAfter(state.signal, reading) || accusedOf(reading) === 'full') return FULL
       if (hasWriterWaited(state.sinceMs, reading)) return undefined
-      if (!isWithoutMarks(reading, -Infinity)) return { ...state, sinceMs: nowMs }
-      return isWithoutMarks(reading, state.sinceMs + SUSPICION_SETTLE_MS) ? undefined : state
+      if (!isWithoutMarks(reading, -Infinity, isSuspect)) return { ...state, sinceMs: nowMs }
+      return isWithoutMarks(reading, state.sinceMs + SUSPICION_SETTLE_MS, isSuspect) ? undefined : state
   }
 }
 
@@ -221,7 +221,11 @@ function hasWriterWaited(sinceMs: number, { resource, self, reportOf }: RepairRe
  * Whether every peer that could know of a missing write denies it, in a report from after `sinceMs`: each replica that may have been
  * written, and the writer.
  */
-function isWithoutMarks({ resource, self, reportOf, isFenced }: RepairReading, sinceMs: number): boolean {
+function isWithoutMarks(
+  { resource, self, reportOf, isFenced }: RepairReading,
+  sinceMs: number,
+  isSuspect: (peer: string) => boolean,
+): boolean {
   const denies = ({ peer }: Connection): boolean => {
     const report = reportOf(peer)
     const end = endTo(report, self)
@@ -230,10 +234,13 @@ function isWithoutMarks({ resource, self, reportOf, isFenced }: RepairReading, s
   }
   const replicas = resource.connections.filter((one) => !isDisklessPeer(one) && !hasDisk(one, 'Diskless'))
   const sources = replicas.filter((one) => !isKnownBehind(one) && (one.connectionState === 'Connected' || !isFenced(one.peer)))
+  // Only a copy between two suspects clears their marks for each other. So the first relies on a current replica, and then repairs the second.
+  const hasCurrent = sources.some(({ peer }) => !isSuspect(peer) && reportOf(peer)?.ends.some(isCurrentReplica))
+  const isRepairedLater = ({ peer }: Connection): boolean => hasCurrent && peer > self && isSuspect(peer)
   return (
     hasDisk(resource, 'UpToDate') &&
     sources.length > 0 &&
-    sources.every((one) => isConnectedUpToDate(one) && markedKib(one) === 0 && denies(one)) &&
+    sources.every((one) => isConnectedUpToDate(one) && (isRepairedLater(one) || (markedKib(one) === 0 && denies(one)))) &&
     resource.connections.filter(isWriterWithoutDisk).every(denies)
   )
 }
