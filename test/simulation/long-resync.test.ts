@@ -298,6 +298,17 @@ test('the source of a migration continues when the diskless target is lost just 
   expect(site.writers).toEqual([inRoom('a')])
 })
 
+test('a resync that DRBD aborts during a migration continues with the adjust at its end', async () => {
+  const site = await siteOf([{ home: 'a2', replicas: ['a1', 'b1'] }], { hasReconnectRaces: true })
+  await replaceDisk(site, 'b1')
+  const target = site.world.volumes[0]?.sides.find(({ disk }) => disk === 'Inconsistent')
+  const losses = () => target?.ends.reduce((sum, end) => sum + end.losses, 0) ?? 0
+  const before = losses()
+  site.apply({ kind: 'migrate', vm: 0, to: 'b2' })
+  await site.wait(30_000)
+  expect([site.writers, losses() > before, target?.resyncsFrom, site.harm([]).violations]).toEqual([['b2'], true, 0, []])
+})
+
 test('a VM restarts if its room is lost while it migrates within that room', async () => {
   const site = await siteOf([{ home: 'b2', replicas: ['a1', 'b1'] }])
   site.apply({ kind: 'migrate', vm: 0, to: 'b1' })

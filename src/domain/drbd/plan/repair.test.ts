@@ -43,6 +43,13 @@ describe('a1 repairs the suspect replica on b1', () => {
     expect([copy('marks', { outOfSyncKib: 4 }), copy('marks', {})]).toEqual(['invalidate-remote pvc-1 1 0 --reset-bitmap=no', undefined])
   })
 
+  test('but not during a migration, in which DRBD would abort the copy', () => {
+    const resources = [volumeWith({ b1: {}, a2: WRITER, b2: WRITER }), volumeWith({ b1: {}, a2: WRITER }, { role: 'Primary' })]
+    const reportOf = () => ['a1', 'a2', 'b2'].map((peer) => storageEntry(peer, { repair: { suspicion: 'full' } }))
+    expect(resources.map((resource) => copy('full', {}, { resource, reportOf }))).toEqual([undefined, undefined])
+    expect(copy('full', {}, { reportOf })).toBe('invalidate-remote pvc-1 1 0')
+  })
+
   test('with the marked blocks also if the writer reports a hanging write, which has no mark yet', () => {
     const reportOf = (node: string) =>
       node === 'a2' ? [storageEntry('b1', { repair: { hasMarks: true } })] : reporting({ suspicion: 'marks' })()

@@ -59,6 +59,9 @@ export function planCopy(view: RepairView): Run | undefined {
   if (view.suspects.size === 0 || !hasDisk(resource, 'UpToDate')) return undefined
   // The frozen writer may need the target at its return.
   if (view.awaitsWriter) return undefined
+  // With two Primaries, the target would close the connection and stay Inconsistent.
+  if ([resource.role, ...resource.connections.map(({ peerRole }) => peerRole)].filter((role) => role === 'Primary').length > 1)
+    return undefined
   // A report can be newer than this replica's verdict. An accusation from before an operator's choice ends within one report.
   const accusesThis = ({ peer }: Connection): boolean => accusationIn(reportOf(peer)?.find((end) => end.peer === self)) !== undefined
   if (resource.connections.some(accusesThis)) return undefined

@@ -88,10 +88,8 @@ function watch(mesh: Mesh, side: MeshSide, end: MeshEnd, events: MeshEvents): vo
     end.isPeerPrimary = peer?.isPrimary === true
     end.isPeerIncomplete = peer?.disk === 'Inconsistent'
     end.isFragile &&= end.isPeerIncomplete
-    if (end.isFragile !== true || !end.isPeerPrimary) return
-    loseEnd(mesh, side, end, events)
-    end.connection = 'StandAlone'
-    return signalOn(mesh, side, end, 'closedWhileUp')
+    if (end.isFragile === true && end.isPeerPrimary) closeWhileUp(mesh, side, end, events)
+    return
   }
   if (isPassing && meshSideOn(mesh, end.peer)?.ends.some(({ peer, isHalfOpen }) => peer === side.node && isHalfOpen === true)) return
   if (end.silentSinceMs === Infinity) end.silentSinceMs = events.nowMs
@@ -109,6 +107,16 @@ function watch(mesh: Mesh, side: MeshSide, end: MeshEnd, events: MeshEvents): vo
   loseEnd(mesh, side, end, events)
   side.isAsking ||= isFirst && isLastWriter
 }
+
+function closeWhileUp(mesh: Mesh, side: MeshSide, end: MeshEnd, events: MeshEvents): void {
+  loseEnd(mesh, side, end, events)
+  end.connection = 'StandAlone'
+  signalOn(mesh, side, end, 'closedWhileUp')
+}
+
+/** Seen on DRBD 9.3.3: `Refusing to resync due to multiple remote primaries`. */
+const abortsResync = (mesh: Mesh, target: MeshSide): boolean =>
+  mesh.hasReconnectRaces === true && !target.isPrimary && linkedPeers(mesh, target).filter(({ isPrimary }) => isPrimary).length > 1
 
 /** A Primary is frozen in the same change of state, also for a peer without a disk. */
 export function loseEnd(mesh: Mesh, side: MeshSide, end: MeshEnd, events: Pick<MeshEvents, 'frozen'>): void {
@@ -425,6 +433,7 @@ function changeDisk(mesh: Mesh, side: MeshSide, events: MeshEvents): void {
     if (source?.node !== side.syncSource) side.syncSource = undefined
     const end = source && endTo(side, source.node)
     const back = source && endTo(source, side.node)
+    if (end && abortsResync(mesh, side)) return closeWhileUp(mesh, side, end, events)
     if (end && back && side.resyncsFrom !== end.peer) {
       signalOn(mesh, side, end, 'resyncedFrom')
       signalOn(mesh, source, back, 'resyncedTo')
