@@ -150,6 +150,8 @@ export interface Resource {
   readonly resyncs?: number
   /** It shows a connection that events2 has not announced yet, so its counters and signals are incomplete. Another reading follows. */
   readonly isAheadOfEvents?: true
+  /** It lost a peer during the reading. `drbdsetup status` reads the suspensions first, so they may be from before that. */
+  readonly mayBeFrozen?: true
   readonly signals?: Signals
 }
 

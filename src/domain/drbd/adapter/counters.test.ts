@@ -45,3 +45,13 @@ test('a reading does not wait for events after some were lost', () => {
   const isAhead = (...counts: readonly number[]) => read(connected, [...LOSS, ...counts.map((count) => `- skipped ${count}`)], [])[2]
   expect([isAhead(3), isAhead(1, -2, 1)]).toEqual([undefined, true])
 })
+
+test('a Primary that shows a loss from after the start of the reading may be frozen', () => {
+  const mayBeFrozen = (before, own = {}, isFollowed = true) => {
+    const counters = new Counters()
+    for (const line of before) counters.count(parseEvent(line))
+    return withCounters({ ...away, role: 'Primary', ...own }, counters, counters, isFollowed).mayBeFrozen
+  }
+  expect([mayBeFrozen([]), mayBeFrozen([...LOSS, ...RESYNC])]).toEqual([true, true])
+  expect([mayBeFrozen(LOSS), mayBeFrozen([], { role: 'Secondary' }), mayBeFrozen([], {}, false)]).toEqual([undefined, undefined, undefined])
+})

@@ -42,16 +42,22 @@ export class Counters {
   }
 }
 
+const isUp = ({ connectionState }: Connection): boolean => connectionState === 'Connected'
+
 /**
  * The events and the reading come from two programs, so either can be the newer one.
  * @param before the counters when the reading began. A connection that was lost during the reading may still show as up, and has not flapped.
  * @param after the counters when it ended. A resync may have finished during the reading.
  * @param isFollowed events2 runs, so it will announce what the reading shows
  */
-export function withCounters(resource: Resource, before: Counters, after: Counters, isFollowed: boolean): Resource {
-  const [earlier, counts] = [before.of(resource.name), after.of(resource.name)]
+export function withCounters(read: Resource, before: Counters, after: Counters, isFollowed: boolean): Resource {
+  const [earlier, counts] = [before.of(read.name), after.of(read.name)]
+  const hasAllEvents = isFollowed && after.missed === 0
+  const isJustLost = (one: Connection): boolean =>
+    !isUp(one) && earlier?.get(one.peerNodeId)?.losses === earlier?.get(one.peerNodeId)?.lossesAtConnect
+  const mayBeFrozen = hasAllEvents && read.role === 'Primary' && !read.suspended.fencing && read.connections.some(isJustLost)
+  const resource: Resource = mayBeFrozen ? { ...read, mayBeFrozen } : read
   if (counts === undefined) return resource
-  const isUp = ({ connectionState }: Connection): boolean => connectionState === 'Connected'
   const joined = resource.connections.filter(({ peerNodeId: id }) => counts.get(id)?.lossesAtConnect !== earlier?.get(id)?.lossesAtConnect)
   // The resync with a peer that connected during the reading belongs to the first reading that shows that peer.
   const resyncsOf = (id: number, isShown: boolean): Counts => {
@@ -74,6 +80,6 @@ export function withCounters(resource: Resource, before: Counters, after: Counte
     ...resource,
     connections,
     ...resyncsOf(OWN_DISK, joined.length === 0 || joined.some(isUp)),
-    ...(isFollowed && after.missed === 0 && connections.some(isUnannounced) && { isAheadOfEvents: true }),
+    ...(hasAllEvents && connections.some(isUnannounced) && { isAheadOfEvents: true }),
   }
 }

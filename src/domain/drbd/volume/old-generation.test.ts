@@ -27,6 +27,14 @@ test('a writer that has kept a replica starts a new generation, so DRBD resyncs 
   expect(leftOut(both, onlyA1, onlyA1)).toEqual([])
 })
 
+test('a reading that may have missed the freeze does not show that the writer continued without a replica', () => {
+  const peersIf = (mayBeFrozen) => {
+    const writer = volumeWith(onlyA1, { role: 'Primary', disk: 'Diskless', mayBeFrozen })
+    return nextMirrors({ peers: ['a1', 'b1'], hasLostAll: false }, repairReading('a2', writer), undefined).mirrors?.peers
+  }
+  expect([true, undefined].map(peersIf)).toEqual([['a1', 'b1'], ['a1']])
+})
+
 test('a writer with three replicas leaves out an absent one if it has regained another', () => {
   const writer = (ends: Readonly<Record<string, End>>) =>
     volumeWith({ a1: {}, b1: {}, b2: {}, ...ends }, { role: 'Primary', disk: 'Diskless' })

@@ -27,7 +27,8 @@ export interface Mirrors {
   readonly resumedAtMs?: number | undefined
 }
 
-const isSuspended = ({ suspended }: Resource): boolean => suspended.fencing || suspended.noData || suspended.quorum || suspended.user
+const isSuspended = ({ suspended, mayBeFrozen }: Resource): boolean =>
+  mayBeFrozen === true || suspended.fencing || suspended.noData || suspended.quorum || suspended.user
 
 export const isWriting = (resource: Resource): boolean => !isSuspended(resource) && resource.connections.some(isConnectedUpToDate)
 
