@@ -52,6 +52,7 @@ test('a Primary that shows a loss from after the start of the reading may be fro
     for (const line of before) counters.count(parseEvent(line))
     return withCounters({ ...away, role: 'Primary', ...own }, counters, counters, isFollowed).mayBeFrozen
   }
-  expect([mayBeFrozen([]), mayBeFrozen([...LOSS, ...RESYNC])]).toEqual([true, true])
+  const { connections } = volumeWith({ b1: { ...AWAY, connectionState: 'Connected' } })
+  expect([mayBeFrozen([]), mayBeFrozen([...LOSS, ...RESYNC]), mayBeFrozen([], { connections })]).toEqual([true, true, true])
   expect([mayBeFrozen(LOSS), mayBeFrozen([], { role: 'Secondary' }), mayBeFrozen([], {}, false)]).toEqual([undefined, undefined, undefined])
 })

@@ -54,7 +54,8 @@ export function withCounters(read: Resource, before: Counters, after: Counters, 
   const [earlier, counts] = [before.of(read.name), after.of(read.name)]
   const hasAllEvents = isFollowed && after.missed === 0
   const isJustLost = (one: Connection): boolean =>
-    !isUp(one) && earlier?.get(one.peerNodeId)?.losses === earlier?.get(one.peerNodeId)?.lossesAtConnect
+    (!isUp(one) || one.volumes.some(({ replicationState }) => replicationState === 'Off')) &&
+    earlier?.get(one.peerNodeId)?.losses === earlier?.get(one.peerNodeId)?.lossesAtConnect
   const mayBeFrozen = hasAllEvents && read.role === 'Primary' && !read.suspended.fencing && read.connections.some(isJustLost)
   const resource: Resource = mayBeFrozen ? { ...read, mayBeFrozen } : read
   if (counts === undefined) return resource

@@ -53,7 +53,9 @@ describe('a1 repairs the suspect replica on b1', () => {
   test('with the marked blocks also if the writer reports a hanging write, which has no mark yet', () => {
     const reportOf = (node: string) =>
       node === 'a2' ? [storageEntry('b1', { repair: { hasMarks: true } })] : reporting({ suspicion: 'marks' })()
-    expect(copy('marks', {}, { reportOf })).toBe('invalidate-remote pvc-1 1 0 --reset-bitmap=no')
+    const migrating = volumeWith({ b1: {}, a2: WRITER }, { role: 'Primary' })
+    for (const change of [{ reportOf }, { reportOf, resource: migrating }])
+      expect(copy('marks', {}, change)).toBe('invalidate-remote pvc-1 1 0 --reset-bitmap=no')
   })
 
   test('with a full copy if it needs one, although blocks are marked', () => {

@@ -38,6 +38,8 @@ export interface RepairView {
   readonly mayCopyInFull: (peer: string) => boolean
   /** The copy that this agent ordered a moment ago. The report of its target does not show it yet. */
   readonly lastCopy: { readonly kind: 'copy-marked' | 'copy-all'; readonly peer: string } | undefined
+  /** The suspicion of this replica ended a moment ago. */
+  readonly wasJustSuspect?: boolean | undefined
   /** This node has lost a Primary that is not fenced. */
   readonly awaitsWriter: boolean
   /** Peers from which this agent has turned reads off. */
@@ -59,9 +61,10 @@ export function planCopy(view: RepairView): Run | undefined {
   if (view.suspects.size === 0 || !hasDisk(resource, 'UpToDate')) return undefined
   // The frozen writer may need the target at its return.
   if (view.awaitsWriter) return undefined
-  // With two Primaries, the target would close the connection and stay Inconsistent.
-  if ([resource.role, ...resource.connections.map(({ peerRole }) => peerRole)].filter((role) => role === 'Primary').length > 1)
-    return undefined
+  // The target may not know yet, and would need a full copy after one from a suspect.
+  if (view.wasJustSuspect === true) return undefined
+  const isMigrating =
+    [resource.role, ...resource.connections.map(({ peerRole }) => peerRole)].filter((role) => role === 'Primary').length > 1
   // A report can be newer than this replica's verdict. An accusation from before an operator's choice ends within one report.
   const accusesThis = ({ peer }: Connection): boolean => accusationIn(reportOf(peer)?.find((end) => end.peer === self)) !== undefined
   if (resource.connections.some(accusesThis)) return undefined
@@ -81,6 +84,8 @@ export function planCopy(view: RepairView): Run | undefined {
     // DRBD refuses a full copy to a Primary, and does not keep one frozen during any other. Two targets at once would pause each other.
     const isReady = peerRole === 'Secondary' && (isAtRest || isIdleTarget) && incomplete.every((one) => one === connection)
     if (!isReady || isOrdered || !view.currentReplicas().has(self)) continue
+    // With two Primaries, the target closes the connection and stays Inconsistent. But a migration waits for a hanging write.
+    if (isMigrating && !(suspicion === 'marks' && hasHangingWrite(view, peer))) continue
     const command = { resource: resource.name, peer, peerNodeId, volumes: resource.volumes.map(({ volume }) => volume) }
     if (suspicion === 'marks' && (hasMarks || markedKib(connection) > 0 || hasHangingWrite(view, peer)) && reachesWriters(view, ends))
       return {
@@ -195,7 +200,8 @@ export function planReads(view: RepairView, isAboutToThaw: boolean): Run | undef
   // A command that meets LINSTOR's removal of the resource can hang.
   if (resource.role !== 'Primary' && resource.connections.some(({ isBeingSetUp }) => isBeingSetUp)) return undefined
   const mayStop = mayStopReading(view)
-  const mayStayOff = (resource.suspended.fencing || resource.role !== 'Primary') && !isAboutToThaw && expectsReadable(view)
+  const mayStayOff =
+    (resource.suspended.fencing || resource.mayBeFrozen === true || resource.role !== 'Primary') && !isAboutToThaw && expectsReadable(view)
   for (const connection of resource.connections) {
     const { peer, peerNodeId } = connection
     const target = { resource: resource.name, peer, peerNodeId }

@@ -64,7 +64,7 @@ export interface PlanFacts {
   readonly stalls: Stalls
   readonly refusals: Refusals
   /** Undefined while repairs are turned off or suspended. */
-  readonly copies: Pick<RepairView, 'mayCopyInFull' | 'lastCopy'> | undefined
+  readonly copies: Pick<RepairView, 'mayCopyInFull' | 'lastCopy' | 'wasJustSuspect'> | undefined
   /** See `takeTurnToReconnect`. */
   readonly dueBitmapUuid: () => readonly [peer: string, BitmapUuid] | undefined
   readonly acked: KeptReplicas['acked']
@@ -223,7 +223,7 @@ export function repairView(facts: PlanFacts, membership: Membership, resource: R
     ({ peer, connectionState }) =>
       connectionState !== 'Connected' && saved.memory?.get(peer)?.primaryInEpoch !== undefined && isVoterIn(membership, peer),
   )
-  const { mayCopyInFull = () => false, lastCopy } = copies ?? {}
+  const { mayCopyInFull = () => false, lastCopy, wasJustSuspect } = copies ?? {}
   return {
     resource,
     shown,
@@ -233,6 +233,7 @@ export function repairView(facts: PlanFacts, membership: Membership, resource: R
     currentReplicas,
     mayCopyInFull,
     lastCopy,
+    wasJustSuspect,
     awaitsWriter,
     unread: saved.unread ?? NOBODY,
     paused: saved.paused ?? NOBODY,

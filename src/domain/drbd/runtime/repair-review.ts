@@ -89,6 +89,7 @@ export function reviewRepair(volume: UpVolume, volumes: Volumes, facts: RepairFa
     mayReconnect: (peer) => !isInDoubt && facts.mayReconnect?.(peer) === true,
   })
   Object.assign(volume, { suspects, overruled, stalls, previous: resource, resync })
+  if (suspicion) volume.suspectAtMs = nowMs
   const priority = suspects.size === 0 ? undefined : writerPriority(volume, facts)
   if (priority !== volume.priority) volumes.outdate(Object.assign(volume, { priority }))
   if (resource.role !== 'Primary') volume.lastWriting = undefined

@@ -16,7 +16,7 @@ import { keepStatements, steadyAfter } from '../volume/freeze-statements.ts'
 import { nextRefusals } from '../volume/refusals.ts'
 import { FORMAT_WITH_DISK_FLAGS, ownEntries } from '../volume/report.ts'
 import { NO_STATEMENTS, peerStatements } from '../site/reports.ts'
-import { REPORT_AGE_MS } from '../times.ts'
+import { REPORT_AGE_MS, SUSPICION_SETTLE_MS } from '../times.ts'
 import {
   acceptedBeside,
   approve,
@@ -240,6 +240,7 @@ export class VolumeReview {
     const hasJoined = state().epoch.own?.incarnation === state().self.incarnation
     const mayCopyInFull = (peer: string): boolean =>
       takeTurnToCopy(volume, volumes.up, peers.all.complete.get(peer as NodeId)?.entries ?? [], nowMs())
+    const wasJustSuspect = nowMs() - volume.suspectAtMs < SUSPICION_SETTLE_MS
     return {
       state: state(),
       saved: volume.saved,
@@ -247,7 +248,7 @@ export class VolumeReview {
       unready: volume.unready,
       stalls: volume.stalls,
       refusals: volume.refusals,
-      copies: hasJoined && this.mayRepair() ? { lastCopy: volume.lastCopy(nowMs()), mayCopyInFull } : undefined,
+      copies: hasJoined && this.mayRepair() ? { lastCopy: volume.lastCopy(nowMs()), mayCopyInFull, wasJustSuspect } : undefined,
       dueBitmapUuid: () => takeTurnToReconnect(volume, volumes.up, nowMs()),
       acked: volumes.acked,
       reports: peers.all,

@@ -83,7 +83,7 @@ export function afterVanishing(saved: SavedVolume): SavedVolume | undefined {
   const { touched, unlocked, stated, formerQuorum, suspicion, rollbackSource, accused, awaitingResync, differing } = saved
   const kept = { formerQuorum, suspicion, accused: lastingAccusations(accused), awaitingResync, differing }
   const isEmpty = touched.size + stated.size === 0 && Object.values(kept).every((value) => value === undefined)
-  return isEmpty ? undefined : { ...kept, rollbackSource, touched, unlocked, stated, goneDays: 0 }
+  return isEmpty ? undefined : { ...kept, keepers: suspicion && saved.keepers, rollbackSource, touched, unlocked, stated, goneDays: 0 }
 }
 
 /** Whether a reading may restore that trust. A node that consents to its fence still votes, but its peers are about to continue without it. */

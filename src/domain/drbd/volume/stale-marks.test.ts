@@ -20,6 +20,10 @@ test('marks for the third replica do not count after the resync, but those for t
   expect(marksAfter([copying, copied({ outOfSyncKib: 80 }, { outOfSyncKib: 4 })])).toEqual([4, 0])
 })
 
+test('all marks for a suspect replica count', () => {
+  expect(marksAfter([copying, withMarks], 'a2')).toEqual([0, 80])
+})
+
 test('a resync that fits between two readings leaves stale marks too', () => {
   expect(marksAfter([volumeWith({ a1: {}, a2: {} }), { ...withMarks, resyncs: 1 }])).toEqual([0, 0])
 })

@@ -55,6 +55,8 @@ export function nextStaleMarks(
   const source = sourceOf(resource, previous)
   const staleKib = (one: Connection): number => {
     const { peer, volumes } = one
+    // Its suspicion must not end because this replica shows no mark.
+    if (isSuspect(peer)) return 0
     const isThird = peer !== source && volumes.every(({ replicationState }) => replicationState === 'Established')
     if ((source !== undefined && isThird && !isSuspect(source)) || isResyncedByOther(one, resource, previous, isSuspect))
       return markedKib(one)

@@ -61,10 +61,15 @@ describe('a replica becomes suspect', () => {
   test('if it has marks for the second survivor, only if it is not known to equal the first', () => {
     const back = (a1: End, suspects: readonly string[] = [], wasFencedWith = () => false) => {
       const previous = volumeWith({ a1, a2: { ...AWAY, outOfSyncKib: 8 } })
-      return next(undefined, volumeWith({ a1: {}, a2: {} }), { previous, isFenced: (node) => node === 'b1', wasFencedWith }, suspects)
+      return next(
+        undefined,
+        volumeWith({ a1: { signals: a1.signals }, a2: {} }),
+        { previous: { ...previous, signals: { last: 1 } }, isFenced: (node) => node === 'b1', wasFencedWith },
+        suspects,
+      )
     }
     expect([back({}), back({}, ['a1']), back({ ...AWAY, outOfSyncKib: 8 })]).toEqual([undefined, 'full', 'full'])
-    expect(back({}, [], () => true)).toBe('full')
+    expect([{}, { signals: { resyncedFrom: 1 } }].map((a1) => back(a1, [], () => true))).toEqual(['full', undefined])
   })
 
   test('if it meets a suspect survivor with such writes, only if another survivor is current', () => {

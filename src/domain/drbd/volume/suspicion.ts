@@ -155,7 +155,8 @@ function unsharedWrites(reading: RepairReading, isSuspect: (peer: string) => boo
   // Such writes are marked for every survivor. Marks for only one are writes that the other has too, or has sent in a resync.
   // But a peer that was fenced with this node may have had them too, until its repair.
   const isEqual = (one: Connection): boolean => isConnectedUpToDate(one) && !hadMarks(one) && markedKib(one) === 0
-  if (survivors.some((one) => isEqual(one) && !isSuspect(one.peer) && !reading.wasFencedWith(one.peer))) return undefined
+  const mayHaveHadThem = (one: Connection): boolean => reading.wasFencedWith(one.peer) && one.signals?.resyncedFrom === undefined
+  if (survivors.some((one) => isEqual(one) && !isSuspect(one.peer) && !mayHaveHadThem(one))) return undefined
   const isIdle = ({ peer, volumes, resyncs }: Connection): boolean =>
     volumes.every(({ replicationState }) => replicationState === 'Established') && connectionTo(previous, peer)?.resyncs === resyncs
   const met = survivors.find((one) => (hasCurrentSurvivor || !isSuspect(one.peer)) && hadMarks(one) && isIdle(one))

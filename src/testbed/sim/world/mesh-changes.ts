@@ -56,7 +56,7 @@ export function runMeshCommand(mesh: Mesh, side: MeshSide, command: DrbdCommand,
       if (command.kind === 'copy-all') copyAnew(mesh, target.node, nowMs + fullCopyMs)
       else becomeTarget(mesh, target, nowMs + MARKED_COPY_MS)
       // The target chooses the source of a full copy: the peer with the fewest marks, or the oldest connection. Here it is the first node.
-      if (command.kind === 'copy-all') target.syncSource = Math.min(...resyncSources(mesh, target).map(({ node }) => node))
+      target.syncSource = command.kind === 'copy-all' ? Math.min(...resyncSources(mesh, target).map(({ node }) => node)) : side.node
       return true
     }
     case 'pause-resync':
