@@ -80,14 +80,14 @@ describe('a peer is accused', () => {
     expect([after({}), after({ resyncs: 1 })]).toEqual(['full', undefined])
   })
 
-  test('but not by a fenced node, if it is a current survivor', () => {
-    const returned = (isOwnUpToDate: boolean) =>
+  test('but not by a fenced node, if it is a current survivor and no surviving writer used this replica', () => {
+    const returned = (isOwnUpToDate: boolean, fenced = ['a1', 'a2']) =>
       need(
         healthy,
-        { previous: withB1({ ...AWAY, outOfSyncKib: 4 }), isFenced: (node) => node === 'a1', said: { b1: { isOwnUpToDate } } },
+        { previous: withB1({ ...AWAY, outOfSyncKib: 4 }), isFenced: (node) => fenced.includes(node), said: { b1: { isOwnUpToDate } } },
         { awaitingResync: new Set(['b1']) },
       )
-    expect([returned(true), returned(false)]).toEqual([undefined, 'full'])
+    expect([returned(true), returned(false), returned(true, ['a1'])]).toEqual([undefined, 'full', 'full'])
   })
 
   test('nor for marks that appeared when this node and the writer were fenced, unless this node is un-fenced first', () => {

@@ -182,7 +182,9 @@ function sighting(connection: Connection, wasAwaited: boolean, reading: Accusati
   const adopted = reportOf(peer)?.ends[0]?.repair?.suspicion
   const isAdopted = adopted !== undefined
   // A fenced node has also marked the writes that were in flight, and that a current survivor need not have.
-  const isSurvivor = reading.isFenced(reading.self) && !reading.isFenced(peer) && reportOf(peer)?.ends.some(isCurrentReplica) === true
+  // That does not hold for the writes of a surviving writer.
+  const isSurvivor =
+    isGivenUpFor(peer, { ...reading, resource: previous ?? resource }) && reportOf(peer)?.ends.some(isCurrentReplica) === true
   if ((wasAwaited && isLeftAlone && !isSurvivor) || (isAccusedByClient && !isAdopted)) return { need: 'full', signal }
   const isCopiedTo = isResynced(connection, reading) && isSyncedFromHere(connection) && markedKib(connection) > 0
   if (reading.isSuspect && isCopiedTo && adopted !== 'full') return { need: 'full', signal }
