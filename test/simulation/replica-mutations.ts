@@ -24,6 +24,7 @@ export const replicaMutations: readonly DirectedMutation[] = [
     name: 'a suspect replica overwrites the complete one',
     edits: [
       edit('domain/drbd/plan/repair.ts#planCopy', 'view.suspects.size === 0 ||', ''),
+      edit('domain/drbd/plan/repair.ts#planCopy', 'view.wasJustSuspect === true', 'false'),
       edit('domain/drbd/plan/repair.ts#planCopy', 'ends.find((end) => end.peer === self)?.repair ?? {}', "{ suspicion: 'full' }"),
       edit('domain/drbd/plan/repair.ts#planCopy', '!view.currentReplicas().has(self)', 'view.currentReplicas().size !== 1'),
       edit('domain/drbd/plan/repair.ts#planCopy', 'isFirstSource(view, ends)', '!view.currentReplicas().has(self)'),
