@@ -73,6 +73,10 @@ export const resyncsInKib = ({ directory }: Site): readonly number[] =>
     .map(({ text }) => /Began resync as \w*Sync(?:Target|T) \(will sync (\d+) KB/.exec(text)?.[1])
     .flatMap((kib) => (kib === undefined ? [] : [Number(kib)]))
 
+/** How often DRBD outdated a disk of an idle volume, which the hold should prevent. */
+export const idleOutdatings = ({ directory }: Site): number =>
+  NODES.flatMap((node) => kernelLines(directory, node)).filter(({ text }) => / idle-.* disk\( UpToDate -> Outdated/.test(text)).length
+
 /** Saves what DRBD, the agents and the API server say now. */
 export async function saveState(site: Site, name: string): Promise<void> {
   const nodes = await Promise.all(

@@ -81,6 +81,7 @@ export async function buildGuestImage(drbd: string, directory: string): Promise<
   const kernel = join(UML_MODULES, readdirSync(UML_MODULES)[0] ?? '', 'kernel')
   const modules = [...KERNEL_MODULES.map((file) => join(kernel, file)), ...DRBD_MODULES.map((file) => join(drbd, file))]
   for (const [index, file] of modules.entries()) copyFileSync(file, join(root, 'modules', `${index}-${basename(file)}`))
+  copyFileSync(join(kernel, 'drivers/block/brd.ko'), join(root, 'brd.ko'))
   const initrd = join(directory, 'initrd')
   await run('sh', ['-c', 'cd "$0" && find . | busybox cpio -o -H newc >"$1"', root, initrd])
 
@@ -102,7 +103,7 @@ export class Guests {
   readonly #directory: string
 
   /** Prepares the guests of a new site. */
-  constructor(image: GuestImage, directory: string) {
+  constructor(image: GuestImage, directory: string, idleVolumes: number) {
     this.#image = image
     this.#directory = directory
     process.env['TORTURE_SITE'] = directory
@@ -111,7 +112,7 @@ export class Guests {
       mkdirSync(folder, { recursive: true })
       for (const volume of volumesOn(node)) writeFileSync(this.#fileOf(node, volume), image.firstDisk)
       const kernelArguments = [
-        `mem=256M initrd=${image.initrd} uml_dir=${folder} con=null con0=null,fd:1 loglevel=7 printk.time=1 noreboot`,
+        `mem=${256 + 6 * idleVolumes}M initrd=${image.initrd} uml_dir=${folder} con=null con0=null,fd:1 loglevel=7 printk.time=1 noreboot`,
         `vec0:transport=tap,ifname=${node},gro=0,mtu=${MTU},mac=${macOf(node)} node=${node} address=${addressOf(node)} gateway=${gatewayOf(node)}`,
         ...volumesOn(node).map((volume, index) => `ubd${index}c=${this.#fileOf(node, volume)}`),
       ]

@@ -35,12 +35,17 @@ interface Resource {
  * The settings of "Without Piraeus" in docs/integrations/linstor.md, except `tcp-cork`. With that, DRBD's sender can spin on a closed socket
  * until another thread runs, which is never on a guest's single CPU.
  */
-function resourceFile(volume: Volume, { diskless, allowsTwoPrimaries }: Resource, here: NodeName): string {
+export function resourceFile(
+  volume: Volume,
+  { diskless, allowsTwoPrimaries }: Omit<Resource, 'suspensions'>,
+  here: NodeName,
+  diskOf = deviceOf,
+): string {
   const nodes = NODES.filter((node) => volume.replicas.includes(node) || diskless.has(node))
   const hostOf = (node: NodeName): string => `host ${node} address ${addressOf(node)}:${6000 + volume.minor};`
   const hosts = nodes.map(
     (node) => `on ${node} { node-id ${indexOf(node)};
-      volume 0 { device minor ${volume.minor}; meta-disk internal; disk ${diskless.has(node) ? 'none' : deviceOf(node, volume)}; } }`,
+      volume 0 { device minor ${volume.minor}; meta-disk internal; disk ${diskless.has(node) ? 'none' : diskOf(node, volume)}; } }`,
   )
   const peers = nodes.filter((node) => node !== here && !(diskless.has(node) && diskless.has(here)))
   // Without c-max-rate, DRBD exceeds resync-rate as soon as its requests are answered.

@@ -10,17 +10,20 @@ import { amend, readAll } from '../../../src/testbed/stand-ins/cluster/objects.t
 import { stretched } from '../../support/timing.ts'
 import { run } from '../pod/image/run.ts'
 import { missingWrites } from './judge.ts'
-import { AS_TARGET, type NodeName, type Volume } from './layout.ts'
+import { AS_TARGET, type NodeName, type Volume, VOLUMES } from './layout.ts'
 import { agentOf, type Site } from './site.ts'
 
 const RESTART_MS = 10_000
 const ABOUT_DATA = new Set(['replica-skipped', 'replicas-differ'])
 
+const isAboutVmData = ({ kind, resource }: { readonly kind: string; readonly resource: string }): boolean =>
+  ABOUT_DATA.has(kind) && VOLUMES.some(({ name }) => name === resource)
+
 /** For each volume of which an agent says that a replica may be stale: the nodes whose own agent calls it suspect. */
 export async function doubtedVolumes({ nodes }: Site): Promise<ReadonlyMap<string, readonly string[]>> {
   const alarmsOf = async ({ name, paths }: Site['nodes'][number]) => {
     const status = (await readStatus(paths.agentState, stretched(5_000)).catch(() => undefined)) as AgentStatus | undefined
-    return (status?.storage.alarms ?? []).filter(({ kind }) => ABOUT_DATA.has(kind)).map((alarm) => ({ ...alarm, node: name }))
+    return (status?.storage.alarms ?? []).filter(isAboutVmData).map((alarm) => ({ ...alarm, node: name }))
   }
   const byVolume = Map.groupBy((await Promise.all(nodes.map(alarmsOf))).flat(), ({ resource }) => resource)
   return new Map([...byVolume].map(([name, alarms]) => [name, alarms.filter(({ node, peer }) => node === peer).map(({ node }) => node)]))

@@ -1,8 +1,9 @@
 /** Runs rounds of faults on one site, until the time is over or a round fails. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { stretched, until } from '../../support/timing.ts'
-import { onWallClock, resyncsInKib, saveState, timeOfDay } from './evidence.ts'
+import { idleOutdatings, onWallClock, resyncsInKib, saveState, timeOfDay } from './evidence.ts'
 import { Faults } from './faults.ts'
+import { addIdleVolumes } from './idle-volumes.ts'
 import { stallsOf } from './judge.ts'
 import { BLOCK_BYTES, BLOCKS, VOLUMES } from './layout.ts'
 import { drbdProblems, type Failure, judgeSite } from './recovery.ts'
@@ -10,6 +11,7 @@ import { describeFault, type FaultKind, type PlannedFault } from './schedule.ts'
 import type { Site } from './site.ts'
 
 export interface Plan {
+  readonly idleVolumes: number
   /** Resolves when the round's faults are repaired. */
   readonly cause: (site: Site, round: number, print: (line: string) => void) => Promise<readonly FaultKind[]>
   /** The number of the next round, or undefined when the time is over. */
@@ -58,12 +60,14 @@ export async function runRounds(site: Site, plan: Plan, tally: Tally, show: (lin
     site.note(line.trim())
   }
   await warmUp(site, print)
+  if (plan.idleVolumes > 0) await addIdleVolumes(site, plan.idleVolumes, print)
   for (let round = plan.nextRound(); round !== undefined; round = plan.nextRound()) {
     await Promise.all([site.linstor.setResyncSpeed('slow'), sleep(stretched(CALM_MS), undefined, { signal: site.signal })])
     print(`round ${round}`)
     const faults = await plan.cause(site, round, print)
     print('  all faults are repaired')
     const { failures, interventions } = await judgeSite(site, print, async () => saveState(site, `before-operator-${round}`))
+    if (plan.idleVolumes > 0) print(`  DRBD has outdated a disk of an idle volume ${idleOutdatings(site)} times on these nodes`)
     tally.rounds++
     tally.faults.push(...faults)
     tally.failures.push(...failures)

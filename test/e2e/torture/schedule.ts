@@ -47,7 +47,7 @@ const WEIGHTS: Readonly<Record<FaultKind, number>> = {
 export const FAULT_KINDS = Object.keys(WEIGHTS) as readonly FaultKind[]
 
 /** These end in a fence, and a fenced replica is safe from most other faults. So every other round has none of them. */
-const FENCING: ReadonlySet<FaultKind> = new Set(['long-cut', 'node-power', 'room-power', 'reboot'])
+export const FENCING: ReadonlySet<FaultKind> = new Set(['long-cut', 'node-power', 'room-power', 'reboot'])
 const FAULTS_A_ROUND = 8
 
 /** Short times are as likely as long ones. */

@@ -145,7 +145,13 @@ function createVms(store: Store): void {
 }
 
 /** @param agent the bundle of the agents */
-export async function startTortureSite(directory: string, image: GuestImage, agent: string, endings: Endings): Promise<Site> {
+export async function startTortureSite(
+  directory: string,
+  image: GuestImage,
+  agent: string,
+  idleVolumes: number,
+  endings: Endings,
+): Promise<Site> {
   const note = (text: string): void => appendFileSync(join(directory, NOTES_FILE), `${Date.now() / 1000} ${text}\n`)
   const options: SetupOptions = {
     directory,
@@ -163,7 +169,7 @@ export async function startTortureSite(directory: string, image: GuestImage, age
     print: note,
   }
   for (const node of NODES) installAgent(directory, node, agent)
-  const guests = new Guests(image, directory)
+  const guests = new Guests(image, directory, idleVolumes)
   const history = new History(join(directory, HISTORY_FILE))
   const over = new AbortController()
   const { signal } = over

@@ -10,7 +10,7 @@ import { createEndings } from '../../../src/testbed/demo/run/endings.ts'
 import { keepEvidence, timeOfDay } from './evidence.ts'
 import { buildGuestImage, type GuestImage, layGuestNetwork, missingForGuests } from './guests.ts'
 import { causeFaults, countCosts, type Plan, runRounds, summaryOf, type Tally } from './rounds.ts'
-import { FAULT_KINDS, type FaultKind, planRound } from './schedule.ts'
+import { FAULT_KINDS, type FaultKind, FENCING, planRound } from './schedule.ts'
 import { type Site, startTortureSite } from './site.ts'
 import { changeVersions, VERSION_ROUNDS } from './versions.ts'
 
@@ -26,6 +26,7 @@ const options = createProgram('test:torture')
   .option('--minutes <number>', 'no round starts after this time', aNumber(0, 1440), 10)
   .option('--first-round <number>', 'start at this round, to repeat a failure', wholeNumber(1, 9_999), 1)
   .addOption(new Option('--faults <kinds...>', 'only these kinds').choices(FAULT_KINDS).default(FAULT_KINDS, 'all'))
+  .option('--idle-volumes <number>', 'add volumes with a diskless Primary and no VM', wholeNumber(0, 400), 0)
   .option('--agents <checkout>', 'run the agents of another checkout', THIS_CHECKOUT)
   .addOption(
     new Option('--upgrade-from <checkout>', 'instead of random faults: an upgrade from that version, and a rollback').conflicts([
@@ -43,6 +44,7 @@ const options = createProgram('test:torture')
     minutes: number
     firstRound: number
     faults: readonly FaultKind[]
+    idleVolumes: number
     agents: string
     upgradeFrom?: string
     keep?: true
@@ -78,7 +80,7 @@ async function runSite({ directory: parent, image, agent, plan, tally, interrupt
   let isComplete = false
   try {
     print('starting four nodes')
-    site = await startTortureSite(directory, image, agent, endings)
+    site = await startTortureSite(directory, image, agent, options.idleVolumes, endings)
     isComplete = await Promise.race([runRounds(site, plan, tally, print).then(() => true), interrupted.then(() => false)])
   } finally {
     if (site) countCosts(site, tally)
@@ -103,6 +105,7 @@ async function torture(directory: string): Promise<void> {
     untilMs > 0 && (previous === undefined ? performance.now() < untilMs || round === options.firstRound : round <= VERSION_ROUNDS.length)
   const interrupted = Promise.race([once(process, 'SIGINT'), once(process, 'SIGTERM')]).then(() => (untilMs = 0))
   const plan: Plan = {
+    idleVolumes: options.idleVolumes,
     cause: async (site, number, show) =>
       previous === undefined
         ? causeFaults(site, planRound(options.seed, number, options.faults), show)
@@ -125,6 +128,8 @@ function wrongOption(): string | undefined {
   const { agents, upgradeFrom, firstRound } = options
   const wrong = [agents, upgradeFrom].find((checkout) => checkout !== undefined && !existsSync(builderOf(checkout)))
   if (wrong !== undefined) return `${wrong} is not a checkout of roomfence`
+  if (options.idleVolumes > 0 && options.faults.some((kind) => FENCING.has(kind)))
+    return '--idle-volumes do not survive a fence. Add --faults short-cut flap'
   if (upgradeFrom === undefined) return undefined
   if (resolve(upgradeFrom) === THIS_CHECKOUT) return '--upgrade-from names this checkout. Name one of the previous version'
   return firstRound > VERSION_ROUNDS.length ? `--upgrade-from has only the rounds 1 to ${VERSION_ROUNDS.length}` : undefined
