@@ -142,8 +142,7 @@ const isRelayed = (peer: string, { resource, reportOf }: RepairReading): boolean
  * repeat its accusation at the next attach, which may be a failover to that replica.
  */
 export function lastingAccusations(accused: Accusations['accused']): Accusations['accused'] {
-  const lasting = [...(accused ?? [])].filter(([, one]) => one.isRelayed !== true)
-  return lasting.length > 0 ? new Map(lasting) : undefined
+  return unlessEmpty(new Map([...(accused ?? [])].filter(([, one]) => one.isRelayed !== true)))
 }
 
 /**
@@ -163,7 +162,7 @@ export function nextUnsavedMarks(before: ReadonlySet<string> | undefined, readin
   // Another complete replica could resync them, and the accusation would then meet the newest data.
   const isOnlySource = replicas.every(({ peer, connectionState }) => connectionState !== 'Connected' && isTakenOver(peer))
   const peers = [...(before ?? (isOnlySource ? replicas.map(({ peer }) => peer) : []))].filter(isAway)
-  return peers.length > 0 ? new Set(peers) : undefined
+  return unlessEmpty(new Set(peers))
 }
 
 function sighting(connection: Connection, wasAwaited: boolean, reading: AccusationReading): Omit<Accusation, 'atMs'> | undefined {
