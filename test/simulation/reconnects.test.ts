@@ -162,17 +162,20 @@ test('each of two suspect replicas costs one full copy, although DRBD prefers th
   expect(site.world.volumes.flatMap(({ sides }) => sides.flatMap(({ ends }) => ends)).some(({ isPaused }) => isPaused)).toBe(false)
 })
 
-test('two replicas that have marks only for each other are repaired without an operator or a full copy', async () => {
-  const site = await siteOf({ volumes: [{ home: 'a1', replicas: ['a1', 'b1', 'b2'] }] })
-  const volume = site.world.volumes[0] as Mesh
-  const ends = volume.sides.slice(1).flatMap((side) => side.ends.filter(({ peer }) => peer !== indexOf(site, 'a1')))
-  for (const end of ends) end.marks = 5
-  volume.changes += 1
-  await site.wait(2_000)
-  expect(site.suspects).toEqual(['vm0 on b1', 'vm0 on b2'])
-  await site.wait(20_000)
-  expect([site.suspects, countOf(site, 'drbd copy-marked'), countOf(site, 'drbd copy-all')]).toEqual([[], 1, 0])
-})
+test.each(['a1', 'a2'])(
+  'beside a writer on %s, two replicas with marks only for each other need no operator or full copy',
+  async (home) => {
+    const site = await siteOf({ volumes: [{ home, replicas: ['a1', 'b1', 'b2'] }] })
+    const volume = site.world.volumes[0] as Mesh
+    const ends = volume.sides.flatMap(({ node, ends: all }) => all.filter(({ peer }) => Math.min(node, peer) === indexOf(site, 'b1')))
+    for (const end of ends) end.marks = 5
+    volume.changes += 1
+    await site.wait(2_000)
+    expect(site.suspects).toEqual(['vm0 on b1', 'vm0 on b2'])
+    await site.wait(20_000)
+    expect([site.suspects, countOf(site, 'drbd copy-marked'), countOf(site, 'drbd copy-all')]).toEqual([[], 1, 0])
+  },
+)
 
 test.each([
   ['is repaired from the other one', ['a1'], 1, []],
@@ -192,6 +195,7 @@ test.each([
   site.apply({ kind: 'suspension', isSuspended: false, at: 'b2' })
   await site.wait(200_000)
   expect([countOf(site, 'drbd copy-all'), site.suspects]).toEqual([copies, left])
+  expect(site.world.observer.violations.filter(({ property }) => property === 'lost-write')).toEqual([])
 })
 
 test('the marks that a resync leaves for a third replica cause no alarm and no copy, also after a restart of the agent', async () => {
