@@ -143,6 +143,15 @@ test('a stale reading ends the idle period, and nothing more is reported', () =>
   expect([sent.length, storage.facts()?.own]).toEqual([before, undefined])
 })
 
+test('a late reading ends no alarm', () => {
+  const kept = { ...NO_REPLICAS, volumes: new Map([['r0', { ...NEW_VOLUME, suspicion: { kind: 'full' } as const }]]) }
+  const { storage, node, pass } = start({ kept })
+  pass(2_000)
+  node.nowMs += 4_000
+  storage.review()
+  expect(storage.status().alarms).toMatchObject([{ kind: 'replica-skipped', resource: 'r0' }])
+})
+
 test('a loss in a single reading is remembered at once with the time of that reading, and a review of all follows', async () => {
   const { storage, node, sent, timers, pass } = start()
   pass(1_000)
