@@ -57,6 +57,8 @@ export const CONNECT_RETRY_MS = 5_000
 export const MAX_CONNECT_RETRY_MS = 60_000
 /** A connection that DRBD has refused for this long raises an alarm. More than the first two retries; a VM may be frozen meanwhile. */
 export const REFUSED_AFTER_MS = 30_000
+/** How long after one failed connection the others to that node may follow. More than `ping-int 1` and its timeout; a reconnect can wait this long. */
+export const CUT_SPREAD_MS = 2_000
 /** Time for the firewall to take effect, and for a handshake from before that to show. Below `detectMs`, so a failover finds the peer disconnected. */
 export const HOLD_SETTLE_MS = 2_000
 /** How long two connected replicas keep their writer out. More than a short cut and a report; a writer without an agent stays frozen this long. */
@@ -85,6 +87,8 @@ export const MAX_CONSISTENT_SOURCE_MS = 2_000
 export const HANGING_AFTER_MS = 1_500
 /** No second copy follows within this time. At least `REPORT_AGE_MS`, because an old report still asks for it; a second fault waits this long. */
 export const COPY_RETRY_MS = 10_000
+/** How long a full copy waits for a third replica to reconnect. More than the 21 s that this took after a hold; the replica stays suspect meanwhile. */
+export const MAX_REPLICA_WAIT_MS = 30_000
 /** How long a volume keeps its place for a full copy without asking. More than `REPORT_EVERY_MS`; less important copies wait this long for it. */
 export const COPY_TURN_MS = 5_000
 /** Two replicas that are not in sync and make no progress for this long are stalled. More than an exchange of bitmaps; a writer may be frozen meanwhile. */

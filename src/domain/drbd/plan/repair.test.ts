@@ -73,6 +73,14 @@ describe('a1 repairs the suspect replica on b1', () => {
     expect(copies).toEqual(['invalidate-remote pvc-1 1 0', undefined])
   })
 
+  test('in full only once a third replica has reconnected to b1, unless that takes long or its agent is silent', () => {
+    const copies = (isConnected: boolean, isReconnecting: boolean, b2 = [storageEntry('b1')]) => {
+      const b1 = [...reporting({ suspicion: 'full' })(), storageEntry('b2', { isConnected })]
+      return copy('full', {}, { reportOf: (node) => (node === 'b2' ? b2 : b1), isReconnecting }) !== undefined
+    }
+    expect([copies(false, true), copies(true, true), copies(false, false), copies(false, true, [])]).toEqual([false, true, true, true])
+  })
+
   test.each<[string, End, Partial<RepairView>]>([
     ['a1 is not current, as when it is suspect too', {}, { currentReplicas: () => new Set() }],
     ['the agent of b1 does not ask for it', {}, { reportOf: reporting({}) }],

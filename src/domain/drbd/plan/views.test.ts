@@ -6,7 +6,8 @@ import { nodeId } from '../../../consensus/protocol/ids.ts'
 import type { Membership } from '../../../consensus/protocol/membership.ts'
 import { NO_REPORTS, type StorageEntry, withPage } from '../../../consensus/wire/storage-report.ts'
 import { NEW_VOLUME } from '../volume/saved-volume.ts'
-import { connectionView, type PlanFacts, verdictOf } from './views.ts'
+import { MAX_REPLICA_WAIT_MS } from '../times.ts'
+import { connectionView, type PlanFacts, repairView, verdictOf } from './views.ts'
 import { AWAY, type End, volumeWith } from '../../../../test/support/repair-readings.ts'
 import { remembered } from '../../../../test/support/survivor-views.ts'
 
@@ -131,4 +132,13 @@ test('a fenced replica stays out while it reaches a writer that has lost this re
     return writerView(facts, membership, { a2, b1 }, { ...volumeWith({ a2: toWriter, b1: AWAY }), name: 'pvc-1' }).rejoining.has('b1')
   }
   expect([isAdmitted(AWAY, true), isAdmitted({}, true), isAdmitted(AWAY, false)]).toEqual([false, true, true])
+})
+
+test('replicas are reconnecting for a while after one was lost or has returned', () => {
+  const isReconnecting = (change: Parameters<typeof remembered>[1]) =>
+    repairView(planFactsOf(first, { ...NEW_VOLUME, memory: remembered(['b1'], change) }), first, volumeWith({ b1: {} })).isReconnecting
+  const recentMs = 60_001 - MAX_REPLICA_WAIT_MS
+  const recent = [{ lostAtMs: recentMs }, { lostAtMs: undefined, connectedAtMs: recentMs }]
+  const others = [{ lostAtMs: recentMs - 1 }, { lostAtMs: recentMs, isClient: true }]
+  expect([...recent, ...others].map(isReconnecting)).toEqual([true, true, false, false])
 })

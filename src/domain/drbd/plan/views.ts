@@ -52,7 +52,7 @@ import {
 } from '../volume/saved-verdicts.ts'
 import type { SavedVolume } from '../volume/saved-volume.ts'
 import type { KeptReplicas } from '../volume/state-file.ts'
-import { DEFAULT_PING, MAX_GENERATION_WAIT_MS, NEW_EPOCH_GRACE_MS, STALE_READS_MARGIN_MS } from '../times.ts'
+import { DEFAULT_PING, MAX_GENERATION_WAIT_MS, MAX_REPLICA_WAIT_MS, NEW_EPOCH_GRACE_MS, STALE_READS_MARGIN_MS } from '../times.ts'
 
 /** Everything that the plan of one volume depends on, besides its reading. */
 export interface PlanFacts {
@@ -223,6 +223,9 @@ export function repairView(facts: PlanFacts, membership: Membership, resource: R
     ({ peer, connectionState }) =>
       connectionState !== 'Connected' && saved.memory?.get(peer)?.primaryInEpoch !== undefined && isVoterIn(membership, peer),
   )
+  const isReconnecting = [...(saved.memory?.values() ?? [])].some(
+    ({ isClient, connectedAtMs = -Infinity, lostAtMs = connectedAtMs }) => !isClient && facts.nowMs - lostAtMs < MAX_REPLICA_WAIT_MS,
+  )
   const { mayCopyInFull = () => false, lastCopy, wasJustSuspect } = copies ?? {}
   return {
     resource,
@@ -235,6 +238,7 @@ export function repairView(facts: PlanFacts, membership: Membership, resource: R
     lastCopy,
     wasJustSuspect,
     awaitsWriter,
+    isReconnecting,
     unread: saved.unread ?? NOBODY,
     paused: saved.paused ?? NOBODY,
     mirrors: saved.mirrors?.peers,
