@@ -124,6 +124,8 @@ export interface Connection {
   readonly lossesAtConnect?: number
   /** The same for the connection before that one. */
   readonly lossesAtFormerConnect?: number
+  /** It was lost while it was read, which `losses` does not count yet. So this may be the next connection. */
+  readonly mayHaveFlapped?: true
   /** See new-connections.ts. */
   readonly isBeingSetUp?: true
   /** When this connection to a diskless peer appeared. Absent once it has connected, or if it is older than the agent. */

@@ -56,3 +56,22 @@ test('a Primary that shows a loss from after the start of the reading may be fro
   expect([mayBeFrozen([]), mayBeFrozen([...LOSS, ...RESYNC]), mayBeFrozen([], { connections })]).toEqual([true, true, true])
   expect([mayBeFrozen(LOSS), mayBeFrozen([], { role: 'Secondary' }), mayBeFrozen([], {}, false)]).toEqual([undefined, undefined, undefined])
 })
+
+test('a connection that shows as up may have flapped if it was lost during the reading', () => {
+  const mayHaveFlapped = (resource: Resource, during: readonly string[]) => {
+    const counters = new Counters()
+    for (const line of during) counters.count(parseEvent(line))
+    return withCounters(resource, new Counters(), counters, true).connections[0]?.mayHaveFlapped
+  }
+  expect([mayHaveFlapped(connected, LOSS), mayHaveFlapped(connected, []), mayHaveFlapped(away, LOSS)]).toEqual([true, undefined, undefined])
+})
+
+test('only a network failure of a connection that was up is a cut', () => {
+  const isCut = (state: string, before: readonly string[] = []) => {
+    const counters = new Counters()
+    for (const line of before) counters.count(parseEvent(line))
+    return counters.isCut(parseEvent(`change connection ${PEER} connection:${state}`))
+  }
+  expect([isCut('NetworkFailure'), isCut('Timeout', [...LOSS, ...RESYNC])]).toEqual([true, true])
+  expect([isCut('NetworkFailure', LOSS), isCut('BrokenPipe'), isCut('Disconnecting')]).toEqual([false, false, false])
+})

@@ -7,6 +7,9 @@ type Counts = Pick<Connection, 'losses' | 'lossesAtConnect' | 'lossesAtFormerCon
 /** The key of the local disk. The others are the peers' node ids. */
 const OWN_DISK = -1
 
+/** `BrokenPipe` is not among them, because it follows a peer's `disconnect`. */
+const FAILURES: ReadonlySet<string | undefined> = new Set(['NetworkFailure', 'Timeout'])
+
 export class Counters {
   readonly #byResource = new Map<string, ReadonlyMap<number, Counts>>()
   /** How many events were lost. Those that only changed their order add up to none. */
@@ -28,6 +31,12 @@ export class Counters {
     else if (state === 'Connected' && losses !== undefined && losses !== lossesAtConnect)
       set({ lossesAtConnect: losses, ...(lossesAtConnect !== undefined && { lossesAtFormerConnect: lossesAtConnect }) })
     return isLoss || isResync
+  }
+
+  /** Whether a connection that was up has failed, which excludes a disconnect and a failed handshake. Ask before `count`. */
+  isCut({ fields }: Event): boolean {
+    const counts = this.of(fields.get('name') ?? '')?.get(Number(fields.get('peer-node-id')))
+    return FAILURES.has(fields.get('connection')) && counts?.losses === counts?.lossesAtConnect
   }
 
   of(resource: string): ReadonlyMap<number, Counts> | undefined {
@@ -66,13 +75,14 @@ export function withCounters(read: Resource, before: Counters, after: Counters, 
     return resyncs === undefined ? {} : { resyncs }
   }
   const connections = resource.connections.map((one) => {
-    const { losses: _losses, resyncs: _resyncs, ...connects } = counts.get(one.peerNodeId) ?? {}
+    const { losses: lossesAfter, resyncs: _resyncs, ...connects } = counts.get(one.peerNodeId) ?? {}
     const losses = earlier?.get(one.peerNodeId)?.losses
     return {
       ...one,
       ...connects,
       ...resyncsOf(one.peerNodeId, isUp(one) || !joined.includes(one)),
       ...(losses !== undefined && { losses }),
+      ...(isUp(one) && losses !== lossesAfter && { mayHaveFlapped: true as const }),
     }
   })
   const isUnannounced = (one: Connection): boolean =>

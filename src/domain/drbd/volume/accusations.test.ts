@@ -90,13 +90,13 @@ describe('a peer is accused', () => {
     expect([returned(true), returned(false), returned(true, ['a1'])]).toEqual([undefined, 'full', 'full'])
   })
 
-  test('nor for marks that appeared when this node and the writer were fenced, unless this node is un-fenced first', () => {
+  test('nor for marks that appeared when this node and the writer were fenced', () => {
     const away = withB1({ ...AWAY, outOfSyncKib: 4 }, {}, { ...WRITER, peerRole: 'Secondary' })
-    const needIf = (fenced, fencedAtReturn = fenced) => {
-      const awaited = next(away, { previous: withB1(AWAY), isFenced: (node) => fenced.includes(node) })
-      return need(healthy, { previous: away, isFenced: (node) => fencedAtReturn.includes(node) }, awaited)
+    const needIf = (fenced) => {
+      const isFenced = (node) => fenced.includes(node)
+      return need(healthy, { previous: away, isFenced }, next(away, { previous: withB1(AWAY), isFenced }))
     }
-    expect([needIf(['a1', 'a2']), needIf(['a1', 'a2'], [])]).toEqual([undefined, 'full'])
+    expect(needIf(['a1', 'a2'])).toBeUndefined()
     expect([needIf(['a1']), needIf(['a2']), needIf(['a1', 'a2', 'b1'])]).toEqual(['full', 'full', 'full'])
   })
 
@@ -126,6 +126,7 @@ describe('a peer is accused', () => {
 test.each([
   ['a verify', withB1({ outOfSyncKib: 4, signals: { verified: 1 } }, { signals: { last: 1 } })],
   ['the loss of the writer', withB1({ outOfSyncKib: 4 }, {}, { ...WRITER, losses: 1 })],
+  ['a loss of the writer during the reading', withB1({ outOfSyncKib: 4 }, {}, { ...WRITER, mayHaveFlapped: true })],
   ['a resync to this replica', withB1({ outOfSyncKib: 4 }, { resyncs: 1 })],
 ])('the marks of %s accuse nobody', (_, resource) => {
   expect(need(resource)).toBeUndefined()
