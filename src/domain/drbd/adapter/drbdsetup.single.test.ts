@@ -42,6 +42,16 @@ test('an event rereads only its resource, and does not refresh the age of the ot
   expect(named(after.resources, other)).toBe(named(before.resources, other))
 })
 
+test('a cut is published before any reading has shown it, and stays in later snapshots', async () => {
+  const { folder, clock, drbd, before, name } = await start()
+  const published = new Promise((resolve) => drbd.onChange(resolve))
+  clock.atMs = 700
+  appendFileSync(join(folder, 'events'), `change connection name:${name} peer-node-id:1 conn-name:b1 connection:NetworkFailure\n`)
+  const cutAtMs = new Map([['b1', 700]])
+  expect(await published).toEqual({ ...before, cutAtMs })
+  expect(await drbd.refresh()).toMatchObject({ readAtMs: 700, cutAtMs })
+})
+
 test('the objects that an adjust creates are left to the next poll', async () => {
   vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] })
   onTestFinished(() => void vi.useRealTimers())

@@ -39,6 +39,8 @@ export interface KnownDrbd {
   readonly rereadAtMs?: ReadonlyMap<string, number> | undefined
   /** A resource that has not changed stays the same object, and so does the list. */
   readonly resources: readonly Resource[]
+  /** When events2 last announced a failed connection to each peer node. It is published at once, ahead of the reading. */
+  readonly cutAtMs?: ReadonlyMap<string, number> | undefined
   /** When the last complete reading of `shown` and `usermodeHelper` began. They are read less often than the rest. */
   readonly shownAtMs: number
   /** Options in force; empty where they could not be read, and then `problems` says why. */
@@ -120,6 +122,7 @@ export class LocalDrbd implements Drbd {
   readonly #allOptions = new RepeatedAnswer((text) => reusing(this.#shown(), this.#parseShow(text)))
   /** By resource, until the reading after the command has ended. */
   readonly #commands = new Map<string, DrbdCommand>()
+  readonly #cutAtMs = new Map<string, number>()
   #current: DrbdSnapshot = { kind: 'unknown', reason: 'not read yet' }
   #reading: Wanted | undefined
   #next: Wanted | undefined
@@ -130,7 +133,7 @@ export class LocalDrbd implements Drbd {
     this.#configuration = configuration
     this.#nowMs = nowMs
     this.#runner = new CommandRunner(program, timeoutMs, new Namespaces(hostProc, nowMs))
-    this.#follower = new EventFollower(program, (resources) => void this.#request(resources))
+    this.#follower = new EventFollower(program, (resources, cut) => this.#onEvents(resources, cut))
     this.#timer = setInterval(() => this.#poll(), readEveryMs)
     void this.refresh()
   }
@@ -185,6 +188,12 @@ export class LocalDrbd implements Drbd {
     else void this.refresh()
   }
 
+  #onEvents(resources: readonly string[] | 'all', cut: readonly string[]): void {
+    void this.#request(resources)
+    for (const peer of cut) this.#cutAtMs.set(this.#configuration.peerNames?.[peer] ?? peer, this.#nowMs())
+    if (cut.length > 0) this.#notify(this.#take(this.#current), [])
+  }
+
   #request(resources: readonly string[] | 'all', withOptions = false): Promise<DrbdSnapshot> {
     const wanted = (this.#next ??= new Wanted())
     if (resources === 'all') wanted.isAll = true
@@ -213,10 +222,18 @@ export class LocalDrbd implements Drbd {
   }
 
   #publish(snapshot: DrbdSnapshot, before: DrbdSnapshot, only: readonly string[] | undefined): void {
-    this.#current = snapshot
+    this.#take(snapshot)
     if (snapshot.kind === 'known') this.#follower.start()
     if (snapshot.kind === 'absent') this.#follower.stop()
-    if (isSameSnapshot(before, snapshot)) return
+    if (!isSameSnapshot(before, snapshot)) this.#notify(this.#current, only)
+  }
+
+  #take(snapshot: DrbdSnapshot): DrbdSnapshot {
+    return (this.#current =
+      snapshot.kind === 'known' && this.#cutAtMs.size > 0 ? { ...snapshot, cutAtMs: new Map(this.#cutAtMs) } : snapshot)
+  }
+
+  #notify(snapshot: DrbdSnapshot, only: readonly string[] | undefined): void {
     try {
       for (const listener of this.#listeners) listener(snapshot, only)
     } catch (error) {

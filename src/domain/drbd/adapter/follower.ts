@@ -8,8 +8,11 @@ import { SignalDetector } from './signals.ts'
 const MIN_RESTART_MS = 200
 const MAX_RESTART_MS = 10_000
 
-/** These resources changed. `all`: anything may have changed unnoticed. */
-type OnChange = (resources: readonly string[] | 'all') => void
+/**
+ * @param resources those that changed. `all`: anything may have changed unnoticed.
+ * @param cut the peers to which a connection has failed, by DRBD's name
+ */
+type OnChange = (resources: readonly string[] | 'all', cut: readonly string[]) => void
 
 export class EventFollower {
   readonly counters = new Counters()
@@ -63,9 +66,11 @@ export class EventFollower {
   }
 
   #onLines(lines: readonly string[], detector: ChangeDetector): void {
-    const changed = lines
-      .map(parseEvent)
-      .filter((event) => [detector.apply(event), this.counters.count(event), this.signals.apply(event)].includes(true))
+    const cut: string[] = []
+    const changed = lines.map(parseEvent).filter((event) => {
+      if (this.counters.isCut(event)) cut.push(event.fields.get('conn-name') ?? '')
+      return [detector.apply(event), this.counters.count(event), this.signals.apply(event)].includes(true)
+    })
     if (!detector.isComplete || changed.length === 0) return
     this.isCurrent = true
     this.#restartInMs = MIN_RESTART_MS
@@ -73,7 +78,7 @@ export class EventFollower {
     const names = changed.filter(({ verb }) => verb !== 'create').map(({ fields }) => fields.get('name'))
     this.hasUnreadChange ||= names.length < changed.length
     // The end of the initial dump and a notice of skipped events name no resource.
-    if (names.length > 0) this.#onChange(names.every((name) => name !== undefined) ? names : 'all')
+    if (names.length > 0) this.#onChange(names.every((name) => name !== undefined) ? names : 'all', cut)
   }
 
   /** events2 dies silently if it is not read fast enough, so any exit means that the state is unknown. */
@@ -85,6 +90,6 @@ export class EventFollower {
       this.start()
     }, this.#restartInMs)
     this.#restartInMs = Math.min(this.#restartInMs * 2, MAX_RESTART_MS)
-    this.#onChange('all')
+    this.#onChange('all', [])
   }
 }

@@ -14,7 +14,7 @@ import type { StorageEntry } from '../../../consensus/wire/storage-report.ts'
 import type { ShownResource } from '../adapter/show.ts'
 import type { NextStep } from '../commands.ts'
 import { type Connection, hasDisk, isComplete, isConnectedUpToDate, isDiskless, isDisklessPeer, type Resource } from '../model.ts'
-import { HOLD_SETTLE_MS, MAX_HOLD_MS, MAX_WRITER_WAIT_MS, REPORT_AGE_MS } from '../times.ts'
+import { CUT_SPREAD_MS, HOLD_SETTLE_MS, MAX_HOLD_MS, MAX_WRITER_WAIT_MS, REPORT_AGE_MS } from '../times.ts'
 import { isFreezing } from '../volume/freeze-mode.ts'
 import { isConfirmed, type ReplicaMemory } from '../volume/memory.ts'
 import { isWriting } from '../volume/old-generation.ts'
@@ -46,10 +46,37 @@ function lostWriters(facts: HoldFacts): readonly Connection[] {
   const { resource, memory, lastFence, nowMs } = facts
   if (resource.role !== 'Secondary' || isDiskless(resource)) return []
   return resource.connections.filter((one) => {
-    const { primaryInEpoch = -1, lostAtMs = -Infinity } = memory?.get(one.peer) ?? {}
+    // The firewall learns of a loss before the memory does.
+    const { primaryInEpoch = -1, lostAtMs = nowMs } = memory?.get(one.peer) ?? {}
     const isLost = primaryInEpoch >= lastFence && nowMs - lostAtMs < MAX_HOLD_MS && one.connectionState !== 'Connected'
     return isLost && mayHold(facts, one) && endsSince(facts, one.peer, one.peer)?.some(({ isPrimary }) => isPrimary) !== false
   })
+}
+
+/**
+ * The resource as it will be once DRBD has noticed a cut on all its connections, or undefined if the reading shows that already. A cut ends
+ * all connections to a node, each on its own timer. With 200 volumes, DRBD can reconnect before a reading has shown that, and events2 drops
+ * events. So the firewall acts on the first loss. That does no harm to a connection that stays up.
+ * @param cutAtMs see `KnownDrbd`
+ */
+export function afterCut(
+  resource: Resource,
+  memory: ReplicaMemory | undefined,
+  cutAtMs: ReadonlyMap<string, number>,
+  readAtMs: number,
+): Resource | undefined {
+  const isDoomed = ({ peer, connectionState }: Connection): boolean => {
+    const atMs = cutAtMs.get(peer) ?? -Infinity
+    return connectionState === 'Connected' && readAtMs < atMs + CUT_SPREAD_MS && (memory?.get(peer)?.connectedAtMs ?? -Infinity) < atMs
+  }
+  const lost = (one: Connection): Connection => ({
+    ...one,
+    connectionState: 'Connecting',
+    peerRole: 'Unknown',
+    volumes: one.volumes.map((volume) => ({ ...volume, replicationState: 'Off', peerDiskState: 'DUnknown' })),
+  })
+  const { connections } = resource
+  return connections.some(isDoomed) ? { ...resource, connections: connections.map((one) => (isDoomed(one) ? lost(one) : one)) } : undefined
 }
 
 /** What a node has reported since that writer was lost. */
@@ -75,7 +102,7 @@ export function waitingWriters(facts: HoldFacts): ReadonlySet<string> {
     connected.every((one) => one.peerRole === 'Secondary' && mayHold(facts, one)) &&
     !resource.connections.some((one) => hasDisk(one, 'Inconsistent'))
   const isWaiting = (one: Connection): boolean =>
-    isDisklessPeer(one) && nowMs - (memory?.get(one.peer)?.lostAtMs ?? -Infinity) < MAX_WRITER_WAIT_MS
+    isDisklessPeer(one) && nowMs - (memory?.get(one.peer)?.lostAtMs ?? nowMs) < MAX_WRITER_WAIT_MS
   return mayPart ? namesOf(lostWriters(facts).filter(isWaiting)) : NOBODY
 }
 

@@ -1,11 +1,12 @@
 import { describe, expect, test } from 'vitest'
 import { keptAfter, planFactsOf, planned, snapshotOf } from '../../../../test/support/drbd-node.ts'
 import { agent, fencing, first, heartbeat } from '../../../../test/support/protocol-states.ts'
-import { recordedStatus } from '../../../../test/support/survivor-views.ts'
+import { recordedStatus, remembered } from '../../../../test/support/survivor-views.ts'
 import { NO_REPORTS, withPage } from '../../../consensus/wire/storage-report.ts'
 import type { Resource } from '../model.ts'
 import { Volume } from '../runtime/volume.ts'
-import { nextStep } from './next-step.ts'
+import { CUT_SPREAD_MS } from '../times.ts'
+import { blockedConnections, nextStep } from './next-step.ts'
 import { ownEntries } from '../volume/report.ts'
 import { beforeCommand } from '../volume/saved-volume.ts'
 import { AWAY, volumeWith, WRITER } from '../../../../test/support/repair-readings.ts'
@@ -144,4 +145,30 @@ test('a resync target with stranded writes is demoted once its pods are killed, 
     `secondary --force ${stranded.name}`,
     expect.not.stringContaining('secondary'),
   ])
+})
+
+describe('after the first failed connection to a node, and before a reading has shown the others', () => {
+  const blocked = (resource: Resource, cut: readonly string[], { readAtMs = 0, connectedAtMs = -Infinity } = {}) => {
+    const memory = new Map([
+      ...remembered(['b1', 'a2'], { lostAtMs: undefined }),
+      ...remembered(['b2'], { lostAtMs: undefined, connectedAtMs, primaryInEpoch: first.epoch }),
+    ])
+    const snapshot = { ...snapshotOf(resource), readAtMs, cutAtMs: new Map(cut.map((node) => [node, 500])) }
+    const facts = { ...planFactsOf(first, { ...kept, memory }), shown: snapshot.shown[0], hasFirewall: true }
+    return blockedConnections(facts, first, snapshot, resource).map(({ peer }) => peer)
+  }
+  const ofTwo = volumeWith({ b1: {}, b2: WRITER })
+
+  test('the firewall holds the other replica if the writer is cut off too', () => {
+    expect([blocked(ofTwo, ['b1', 'b2']), blocked(ofTwo, ['b1']), blocked(ofTwo, [])]).toEqual([['b1'], [], []])
+  })
+
+  test('it also holds the writer beside a third replica', () => {
+    expect(blocked(volumeWith({ a2: {}, b1: {}, b2: WRITER }), ['b1', 'b2'])).toEqual(['b1', 'b2'])
+  })
+
+  test('it holds nothing once the writer has reconnected, or its connection has outlasted the cut', () => {
+    const later = [{ connectedAtMs: 600 }, { readAtMs: 500 + CUT_SPREAD_MS }, { readAtMs: 499 + CUT_SPREAD_MS }]
+    expect(later.map((times) => blocked(ofTwo, ['b1', 'b2'], times))).toEqual([[], [], ['b1']])
+  })
 })

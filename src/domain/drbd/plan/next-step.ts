@@ -15,7 +15,7 @@ import {
   planUnlockWithoutTieBreaker,
 } from './diskless-peers.ts'
 import type { ShownResource } from '../adapter/show.ts'
-import { planHold, waitingWriters } from './hold.ts'
+import { afterCut, planHold, waitingWriters } from './hold.ts'
 import { planNewGeneration } from './new-generation.ts'
 import { planBitmapUuid, planCopy, planOwnReads, planPause, planReads, planReconnect, planRetry } from './repair.ts'
 import { readAtMsOf } from '../adapter/snapshot.ts'
@@ -60,8 +60,15 @@ export function nextStep(facts: PlanFacts, snapshot: KnownDrbd, resource: Resour
 }
 
 /** The connections whose traffic is blocked, so that `drbdadm adjust` cannot bring them back. It also holds 200 volumes at once. */
-export function blockedConnections(facts: PlanFacts, membership: Membership, resource: Resource): readonly Connection[] {
-  const held = [holdOf(facts, membership, resource), holdOf(facts, membership, resource, waitingWriters), facts.unready]
+export function blockedConnections(
+  facts: PlanFacts,
+  membership: Membership,
+  snapshot: KnownDrbd,
+  resource: Resource,
+): readonly Connection[] {
+  const expected = snapshot.cutAtMs && afterCut(resource, facts.saved.memory, snapshot.cutAtMs, readAtMsOf(snapshot, resource.name))
+  const holdsOf = (one: Resource) => [holdOf(facts, membership, one), holdOf(facts, membership, one, waitingWriters)]
+  const held = [...holdsOf(resource), ...(expected ? holdsOf(expected) : []), facts.unready]
   if (held.every(({ size }) => size === 0) && fencedNodes(membership).length + facts.saved.touched.size === 0) return []
   const view = connectionView(facts, membership, resource)
   return resource.connections.filter(({ peer }) => held.some((peers) => peers.has(peer)) || targetState(view, peer) === 'disconnected')
