@@ -304,7 +304,9 @@ async function loseRoom(world: World, room: string, hasWitness: boolean): Promis
     const latest = world.observer.latest
     return lost.some(({ name }) => latest && memberOf(latest, name)?.standing !== 'fenced') ? `room ${room} is not fenced` : undefined
   }
-  const fenced = await until(world, fenceMs, `room ${room} is lost`, isFenced, needsOperator ? confirm : undefined)
+  // A confirmation counts only once the permit has lapsed, and a rollout may have made that longer.
+  const longerMs = needsOperator ? Math.max(0, ...world.nodes.map(({ state }) => (state?.timings.permitMs ?? 0) - timings.permitMs)) : 0
+  const fenced = await until(world, fenceMs + r * longerMs, `room ${room} is lost`, isFenced, needsOperator ? confirm : undefined)
   if (fenced === undefined || watchdogMs === undefined) return 0
   const orderMs = provedAfterMs(world, watchdogMs) * r + 6_000 + wavesMs(world.options)
   const survives = (disk: Mesh): boolean => !hasFailedDisk(disk) && replicaNodesOf(disk).some((node) => world.nodes[node]?.room !== room)
