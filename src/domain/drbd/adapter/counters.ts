@@ -7,7 +7,7 @@ type Counts = Pick<Connection, 'losses' | 'lossesAtConnect' | 'lossesAtFormerCon
 /** The key of the local disk. The others are the peers' node ids. */
 const OWN_DISK = -1
 
-/** `BrokenPipe` is not among them, because it follows a peer's `disconnect`. */
+/** `BrokenPipe` is not among them, because it usually follows a peer's `disconnect`. */
 const FAILURES: ReadonlySet<string | undefined> = new Set(['NetworkFailure', 'Timeout'])
 
 export class Counters {
@@ -33,7 +33,7 @@ export class Counters {
     return isLoss || isResync
   }
 
-  /** Whether a connection that was up has failed, which excludes a disconnect and a failed handshake. Ask before `count`. */
+  /** Whether a connection that was up has failed, unlike a failed handshake. Ask before `count`. */
   isCut({ fields }: Event): boolean {
     const counts = this.of(fields.get('name') ?? '')?.get(Number(fields.get('peer-node-id')))
     return FAILURES.has(fields.get('connection')) && counts?.losses === counts?.lossesAtConnect

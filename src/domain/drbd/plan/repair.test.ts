@@ -1,4 +1,4 @@
-import { describe, expect, test } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
 import { snapshotOf } from '../../../../test/support/drbd-node.ts'
 import { AWAY, type End, volumeWith, WRITER } from '../../../../test/support/repair-readings.ts'
 import { storageEntry } from '../../../../test/support/storage-entry.ts'
@@ -24,6 +24,7 @@ const viewOf = (self: string, resource: Resource, change: Partial<RepairView>): 
   mayCopyInFull: () => true,
   lastCopy: undefined,
   awaitsWriter: false,
+  isJustBack: () => false,
   unread: new Set(),
   paused: new Set(),
   late: new Set(),
@@ -74,11 +75,14 @@ describe('a1 repairs the suspect replica on b1', () => {
   })
 
   test('in full only once a third replica has reconnected to b1, unless that takes long or its agent is silent', () => {
-    const copies = (isConnected: boolean, isReconnecting: boolean, b2 = [storageEntry('b1')]) => {
+    const mayCopyInFull = vi.fn(() => true)
+    const copies = (isConnected: boolean, isJustBack: boolean, b2 = [storageEntry('b1')]) => {
       const b1 = [...reporting({ suspicion: 'full' })(), storageEntry('b2', { isConnected })]
-      return copy('full', {}, { reportOf: (node) => (node === 'b2' ? b2 : b1), isReconnecting }) !== undefined
+      return copy('full', {}, { reportOf: (node) => (node === 'b2' ? b2 : b1), isJustBack: () => isJustBack, mayCopyInFull }) !== undefined
     }
     expect([copies(false, true), copies(true, true), copies(false, false), copies(false, true, [])]).toEqual([false, true, true, true])
+    // It keeps its turn while it waits.
+    expect(mayCopyInFull).toHaveBeenCalledTimes(4)
   })
 
   test.each<[string, End, Partial<RepairView>]>([

@@ -42,8 +42,8 @@ export interface RepairView {
   readonly wasJustSuspect?: boolean | undefined
   /** This node has lost a Primary that is not fenced. */
   readonly awaitsWriter: boolean
-  /** A connection to a replica changed a moment ago, so others may follow. */
-  readonly isReconnecting?: boolean | undefined
+  /** The peer connected a moment ago, so its other connections may follow. */
+  readonly isJustBack: (peer: string) => boolean
   /** Peers from which this agent has turned reads off. */
   readonly unread: ReadonlySet<string>
   /** Peers with which this agent has paused resyncs. */
@@ -97,7 +97,8 @@ export function planCopy(view: RepairView): Run | undefined {
       }
     // Where reads cannot be turned off, the writer admits the peer only once the copy runs.
     const mayBegin = suspicion === 'full' && (reachesWriters(view, ends) || !canStopReads(view.shown, connection))
-    if (mayBegin && !awaitsReplica(view, ends) && !hasUnprovenSource(view, ends) && isFirstSource(view, ends) && view.mayCopyInFull(peer))
+    const hasTurn = mayBegin && !hasUnprovenSource(view, ends) && isFirstSource(view, ends) && view.mayCopyInFull(peer)
+    if (hasTurn && !(view.isJustBack(peer) && lacksReplica(view, ends)))
       return {
         kind: 'run',
         command: { kind: 'copy-all', ...command },
@@ -114,8 +115,8 @@ const hasHangingWrite = ({ resource, reportOf }: RepairView, target: string): bo
   )
 
 /** A third replica that connects to the target is a disturbance, after which the whole copy would be repeated. */
-const awaitsReplica = ({ isReconnecting, reportOf }: RepairView, ends: readonly StorageEntry[]): boolean =>
-  isReconnecting === true && ends.some(({ peer, isConnected }) => !isConnected && reportOf(peer)?.[0]?.isClient === false)
+const lacksReplica = ({ reportOf }: RepairView, ends: readonly StorageEntry[]): boolean =>
+  ends.some(({ peer, isConnected }) => !isConnected && reportOf(peer)?.[0]?.isClient === false)
 
 /** Whichever replica orders a full copy, its target chooses the source, among all peers with which it has not paused resyncs. */
 const hasUnprovenSource = (view: RepairView, ends: readonly StorageEntry[]): boolean =>

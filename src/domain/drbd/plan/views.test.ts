@@ -134,11 +134,10 @@ test('a fenced replica stays out while it reaches a writer that has lost this re
   expect([isAdmitted(AWAY, true), isAdmitted({}, true), isAdmitted(AWAY, false)]).toEqual([false, true, true])
 })
 
-test('replicas are reconnecting for a while after one was lost or has returned', () => {
-  const isReconnecting = (change: Parameters<typeof remembered>[1]) =>
-    repairView(planFactsOf(first, { ...NEW_VOLUME, memory: remembered(['b1'], change) }), first, volumeWith({ b1: {} })).isReconnecting
-  const recentMs = 60_001 - MAX_REPLICA_WAIT_MS
-  const recent = [{ lostAtMs: recentMs }, { lostAtMs: undefined, connectedAtMs: recentMs }]
-  const others = [{ lostAtMs: recentMs - 1 }, { lostAtMs: recentMs, isClient: true }]
-  expect([...recent, ...others].map(isReconnecting)).toEqual([true, true, false, false])
+test('a peer counts as just back for a limited time', () => {
+  const isJustBack = (agoMs: number) => {
+    const facts = planFactsOf(first, { ...NEW_VOLUME, memory: remembered(['b1'], { connectedAtMs: 60_000 - agoMs }) })
+    return repairView(facts, first, volumeWith({ b1: {} })).isJustBack('b1')
+  }
+  expect([MAX_REPLICA_WAIT_MS - 1, MAX_REPLICA_WAIT_MS].map(isJustBack)).toEqual([true, false])
 })

@@ -223,9 +223,6 @@ export function repairView(facts: PlanFacts, membership: Membership, resource: R
     ({ peer, connectionState }) =>
       connectionState !== 'Connected' && saved.memory?.get(peer)?.primaryInEpoch !== undefined && isVoterIn(membership, peer),
   )
-  const isReconnecting = [...(saved.memory?.values() ?? [])].some(
-    ({ isClient, connectedAtMs = -Infinity, lostAtMs = connectedAtMs }) => !isClient && facts.nowMs - lostAtMs < MAX_REPLICA_WAIT_MS,
-  )
   const { mayCopyInFull = () => false, lastCopy, wasJustSuspect } = copies ?? {}
   return {
     resource,
@@ -238,7 +235,7 @@ export function repairView(facts: PlanFacts, membership: Membership, resource: R
     lastCopy,
     wasJustSuspect,
     awaitsWriter,
-    isReconnecting,
+    isJustBack: (peer) => facts.nowMs - (saved.memory?.get(peer)?.connectedAtMs ?? -Infinity) < MAX_REPLICA_WAIT_MS,
     unread: saved.unread ?? NOBODY,
     paused: saved.paused ?? NOBODY,
     mirrors: saved.mirrors?.peers,

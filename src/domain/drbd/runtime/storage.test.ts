@@ -143,6 +143,14 @@ test('a stale reading ends the idle period, and nothing more is reported', () =>
   expect([sent.length, storage.facts()?.own]).toEqual([before, undefined])
 })
 
+test('a cut reaches the firewall without a reading', () => {
+  const { node, pass } = start()
+  pass(15_000)
+  const { reviews } = node
+  node.notify(node.snapshot, [])
+  expect(node.reviews).toBe(reviews + 1)
+})
+
 test('a late reading ends no alarm', () => {
   const kept = { ...NO_REPLICAS, volumes: new Map([['r0', { ...NEW_VOLUME, suspicion: { kind: 'full' } as const }]]) }
   const { storage, node, pass } = start({ kept })

@@ -90,13 +90,13 @@ describe('a peer is accused', () => {
     expect([returned(true), returned(false), returned(true, ['a1'])]).toEqual([undefined, 'full', 'full'])
   })
 
-  test('nor for marks that appeared when this node and the writer were fenced', () => {
+  test('nor for marks that appeared when this node and the writer were fenced, unless this node is un-fenced first', () => {
     const away = withB1({ ...AWAY, outOfSyncKib: 4 }, {}, { ...WRITER, peerRole: 'Secondary' })
-    const needIf = (fenced) => {
-      const isFenced = (node) => fenced.includes(node)
-      return need(healthy, { previous: away, isFenced }, next(away, { previous: withB1(AWAY), isFenced }))
+    const needIf = (fenced, fencedAtReturn = fenced) => {
+      const awaited = next(away, { previous: withB1(AWAY), isFenced: (node) => fenced.includes(node) })
+      return need(healthy, { previous: away, isFenced: (node) => fencedAtReturn.includes(node) }, awaited)
     }
-    expect(needIf(['a1', 'a2'])).toBeUndefined()
+    expect([needIf(['a1', 'a2']), needIf(['a1', 'a2'], [])]).toEqual([undefined, 'full'])
     expect([needIf(['a1']), needIf(['a2']), needIf(['a1', 'a2', 'b1'])]).toEqual(['full', 'full', 'full'])
   })
 

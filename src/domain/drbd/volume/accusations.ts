@@ -50,6 +50,8 @@ export interface Accusations {
   readonly accused?: ReadonlyMap<string, Accusation> | undefined
   /** Peers that have missed writes while they were away or Outdated, so that a resync must follow their return. */
   readonly awaitingResync?: ReadonlySet<string> | undefined
+  /** Those among them that missed only what `isGivenUpFor` allows. Not saved. */
+  readonly excused?: ReadonlySet<string> | undefined
 }
 
 export interface AccusationReading extends RepairReading {
@@ -76,6 +78,7 @@ export function nextAccusations(before: Accusations, reading: AccusationReading)
   const { resource, nowMs, isRemembered } = reading
   const accused = new Map([...(before.accused ?? [])].filter(([peer]) => !connectionTo(resource, peer) && isRemembered(peer)))
   const awaitingResync = new Set([...(before.awaitingResync ?? [])].filter((peer) => !connectionTo(resource, peer) && isRemembered(peer)))
+  const excused = new Set<string>()
   for (const connection of resource.connections) {
     if (isDisklessPeer(connection)) continue
     const { peer } = connection
@@ -83,18 +86,23 @@ export function nextAccusations(before: Accusations, reading: AccusationReading)
       before.awaitingResync?.has(peer) === true && !isResynced(connection, reading) && !isNew(connection.signals?.resyncedFrom, reading)
     // A short resync would look like none.
     const isUndecided = resource.isAheadOfEvents === true
-    const isBehind = (): boolean =>
-      (missesWrites(connection, reading) || isWrittenAround(resource, connection)) && !isGivenUpFor(peer, reading)
-    if (wasAwaited ? isUndecided || !isConnectedUpToDate(connection) : isBehind()) awaitingResync.add(peer)
+    if (
+      wasAwaited
+        ? isUndecided || !isConnectedUpToDate(connection)
+        : missesWrites(connection, reading) || isWrittenAround(resource, connection)
+    )
+      awaitingResync.add(peer)
+    const wasExcused = before.excused?.has(peer) === true && reading.isFenced(reading.self)
+    if (awaitingResync.has(peer) && (wasExcused || !wasAwaited) && isGivenUpFor(peer, reading)) excused.add(peer)
     const known = before.accused?.get(peer)
-    const seen = isDiskless(resource) ? undefined : sighting(connection, wasAwaited && !isUndecided, reading)
+    const seen = isDiskless(resource) ? undefined : sighting(connection, wasAwaited && !isUndecided && !wasExcused, reading)
     const found = seen && known?.need !== 'full' ? { ...seen, signal: known?.signal ?? seen.signal, atMs: nowMs } : known
     if (found === undefined) continue
     const accusation = found.need === 'marks' && isDisturbedAfter(found.signal, reading) ? { ...found, need: 'full' as const } : found
     if (!isHandedOver(accusation, connection, reading))
       accused.set(peer, isRelayed(peer, reading) ? { ...accusation, isRelayed: true } : accusation)
   }
-  return { accused: unlessEmpty(accused), awaitingResync: unlessEmpty(awaitingResync) }
+  return { accused: unlessEmpty(accused), awaitingResync: unlessEmpty(awaitingResync), excused: unlessEmpty(excused) }
 }
 
 const unlessEmpty = <T extends { readonly size: number }>(items: T): T | undefined => (items.size > 0 ? items : undefined)

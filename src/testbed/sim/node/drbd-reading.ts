@@ -1,7 +1,16 @@
 /** What drbdsetup shows on a simulated node. */
 import type { KnownDrbd, DrbdSnapshot } from '../../../domain/drbd/adapter/drbdsetup.ts'
 import { NewConnections } from '../../../domain/drbd/adapter/new-connections.ts'
-import { type Connection, type PeerSignals, type PeerVolume, type Resource, reusing, type Signals } from '../../../domain/drbd/model.ts'
+import {
+  type Connection,
+  isConnectedTo,
+  named,
+  type PeerSignals,
+  type PeerVolume,
+  type Resource,
+  reusing,
+  type Signals,
+} from '../../../domain/drbd/model.ts'
 import type { ShownResource } from '../../../domain/drbd/adapter/show.ts'
 import {
   allowsTwoPrimaries,
@@ -80,11 +89,23 @@ export function readDrbd(
     kind: 'known',
     readAtMs: nowMs,
     resources: reusing(known?.resources, resources),
+    cutAtMs: known && cutsAfter(known, resources, nowMs),
     shownAtMs: options.shownAtMs,
     shown: reusing(known?.shown, options.shown),
     usermodeHelper: world.options.storage?.withHelper?.includes(node.name) === true ? '/sbin/drbdadm' : 'disabled',
     problems: [],
   }
+}
+
+/** A peer's disconnect counts too, as it can on real DRBD. */
+function cutsAfter({ resources: before, cutAtMs }: KnownDrbd, resources: readonly Resource[], nowMs: number): KnownDrbd['cutAtMs'] {
+  let cuts = cutAtMs
+  for (const { name, connections } of resources)
+    for (const { peer, connectionState } of connections) {
+      const was = connectionState === 'Connecting' ? named(before, name) : undefined
+      if (was && isConnectedTo(was, peer)) cuts = new Map(cuts).set(peer, nowMs)
+    }
+  return cuts
 }
 
 /** DRBD may know a node by another name than Kubernetes. */
