@@ -2,6 +2,7 @@
 import { describe, expect, test } from 'vitest'
 import type { VolumePlan } from '../../src/testbed/sim/schedule/schedule.ts'
 import { endTo, hasGap, type Mesh, type MeshSide, meshSideOn } from '../../src/testbed/sim/world/mesh.ts'
+import { outOfStep } from '../../src/testbed/sim/world/volumes.ts'
 import { writesIn } from '../../src/testbed/sim/world/writes.ts'
 import { Site, type SitePlan } from '../bench/site-life/site.ts'
 
@@ -379,4 +380,23 @@ test('a VM continues if a node is lost just after its replica has reconnected to
   site.apply({ kind: 'power-off', target: 'b' })
   await site.wait(60_000)
   expect([end()?.losses, site.harm([])]).toMatchObject([2, { violations: [], down: 0 }])
+})
+
+test('two replicas that return together are resynced one after the other', async () => {
+  const site = await siteOf([{ home: 'a2', replicas: ['a1', 'b1', 'b2'] }], { resyncMs: [20_000, 20_000] })
+  const volume = site.world.volumes[0] as Mesh
+  site.apply({ kind: 'power-off', target: 'b' })
+  await site.wait(30_000)
+  site.apply({ kind: 'power-on', target: 'b' })
+  const targets = new Set<string>()
+  for (let step = 0; step < 400; step++) {
+    await site.wait(250)
+    targets.add(volume.sides.flatMap(({ node, resyncsFrom }) => (resyncsFrom === undefined ? [] : site.world.nodes[node]?.name)).join())
+  }
+  expect([...targets].filter((names) => names.includes(','))).toEqual([])
+  expect([targets.size > 1, outOfStep(volume), volume.sides.some(({ ends }) => ends.some(({ isPaused }) => isPaused))]).toEqual([
+    true,
+    undefined,
+    false,
+  ])
 })

@@ -17,7 +17,8 @@ import {
 import type { ShownResource } from '../adapter/show.ts'
 import { afterCut, planHold, waitingWriters } from './hold.ts'
 import { planNewGeneration } from './new-generation.ts'
-import { planBitmapUuid, planCopy, planOwnReads, planPause, planReads, planReconnect, planRetry } from './repair.ts'
+import { planPause } from './pauses.ts'
+import { planBitmapUuid, planCopy, planOwnReads, planReads, planReconnect, planRetry } from './repair.ts'
 import { readAtMsOf } from '../adapter/snapshot.ts'
 import type { SurvivorView } from './survivor-view.ts'
 import { doubtAboutData, planPromotion, planSurvivor } from './survivor.ts'
@@ -42,17 +43,22 @@ export function nextStep(facts: PlanFacts, snapshot: KnownDrbd, resource: Resour
   const step = isFenced ? planLoser(connectionView(facts, membership, resource)) : planUnfenced(facts, membership, resource, snapshot)
   const view = repairView(facts, membership, resource)
   const reads = planReads(view, step.kind === 'run' && step.command.kind === 'resume-io')
+  const admitted = step.kind === 'run' && step.command.kind === 'connect' ? step.command.peer : undefined
+  const returning =
+    saved.unlocked.size === 0 ? saved.unlocked : new Set([...saved.unlocked].filter((peer) => peer === admitted || facts.ordered.has(peer)))
+  const pause = planPause(view, copies && saved.suspicion?.kind, returning)
+  const first = reads ?? (admitted === undefined || facts.hasFailed ? undefined : pause)
   // Only the cut of a fenced peer and a demotion are more urgent.
-  if (step.kind === 'run' && (!reads || step.command.kind === 'disconnect-force' || step.command.kind === 'secondary-force')) return step
+  if (step.kind === 'run' && (!first || step.command.kind === 'disconnect-force' || step.command.kind === 'secondary-force')) return step
   const mayConnect = (connection: Connection): boolean => mayRetry(facts, membership, resource, connection)
   const repair =
-    reads ??
+    first ??
     planHold(resource, holdOf(facts, membership, resource), { memory: saved.memory, hasFirewall, nowMs }) ??
     // No VM waits for a fenced replica, so its resync may continue.
     (isFenced ? undefined : planConsistentSource(resource, saved.memory, nowMs)) ??
     planReconnect(view, stalls, nowMs) ??
     (copies && planRetry(resource, refusals, mayConnect, nowMs)) ??
-    planPause(view, copies && saved.suspicion?.kind) ??
+    pause ??
     (copies && planCopy(view)) ??
     planOwnReads(view, saved.suspicion?.kind, saved.prefersRemote === true) ??
     planBitmapUuid(resource, facts.dueBitmapUuid())

@@ -5,7 +5,7 @@ import { storageEntry } from '../../../../test/support/storage-entry.ts'
 import type { StorageEntry } from '../../../consensus/wire/storage-report.ts'
 import { commandLine } from '../commands.ts'
 import type { Resource } from '../model.ts'
-import { planCopy, planOwnReads, planPause, planReads, type RepairView } from './repair.ts'
+import { planCopy, planOwnReads, planReads, type RepairView } from './repair.ts'
 
 function shownOf(resource: Resource, unread: readonly string[] = [], quorum = 'off') {
   const [shown] = snapshotOf(resource).shown
@@ -211,32 +211,6 @@ describe('the replicas on b1 and b2 are both suspect', () => {
       return planCopy(viewOf('a1', volumeWith({ b1: {}, b2: {} }), { suspects, reportOf }))?.command.kind
     }
     expect([copy({}), copy({ repair: { isPaused: true } }), copy({ isConnected: false })]).toEqual([undefined, 'copy-all', 'copy-all'])
-  })
-
-  const pause = (state: 'marks' | 'full' | 'copying', a1: End, b2: End, change: Partial<RepairView> = {}) => {
-    const resource = volumeWith({ a1, b2, a2: WRITER }, { disk: state === 'copying' ? 'Inconsistent' : 'UpToDate' })
-    const step = planPause(viewOf('b1', resource, change), state)
-    return step && commandLine(step.command).join(' ')
-  }
-  const PAUSED = { resyncSuspended: 'user,dependency' }
-  const paused = new Set(['b2'])
-
-  test('b1 pauses resyncs once with each replica that is not shown to be current', () => {
-    expect(pause('full', {}, {})).toBe('pause-sync pvc-1 3 0')
-    expect([pause('full', {}, PAUSED, { paused }), pause('marks', {}, {})]).toEqual([undefined, undefined])
-  })
-
-  test('b1 keeps the pause while the copy runs, even without reports, and ends it although the disk stays Inconsistent', () => {
-    const during = (a1: End) =>
-      pause('copying', a1, { ...PAUSED, replicationState: 'PausedSyncT' }, { paused, currentReplicas: () => new Set() })
-    expect([during({ replicationState: 'SyncTarget' }), during({})]).toEqual([undefined, 'resume-sync pvc-1 3 0'])
-  })
-
-  test("b1 resumes after the copy or when it has no other source, but does not end an operator's pause", () => {
-    expect([pause('marks', {}, PAUSED, { paused }), pause('full', AWAY, PAUSED, { paused })]).toEqual(
-      Array(2).fill('resume-sync pvc-1 3 0'),
-    )
-    expect(pause('marks', {}, PAUSED)).toBeUndefined()
   })
 })
 

@@ -10,7 +10,6 @@ import {
   isDiskless,
   isDisklessPeer,
   isIncompletePeer,
-  isPausedHere,
   isSkippedPeer,
   isUndecidedPeer,
   isWriterWithoutDisk,
@@ -124,28 +123,8 @@ const hasUnprovenSource = (view: RepairView, ends: readonly StorageEntry[]): boo
     (one) => isUnproven(view, one) && ends.some((end) => end.peer === one.peer && end.isConnected && end.repair?.isPaused !== true),
   )
 
-const isUnproven = ({ currentReplicas }: RepairView, one: Connection): boolean => !isDisklessPeer(one) && !currentReplicas().has(one.peer)
-
-/** @param state the suspicion of this replica, if the agents may repair it */
-export function planPause(view: RepairView, state: Need | 'copying' | undefined): Run | undefined {
-  const { resource, paused } = view
-  if (state !== 'full' && paused.size === 0) return undefined
-  const isResyncing = ({ peer, volumes }: Connection): boolean =>
-    !paused.has(peer) && volumes.some(({ replicationState }) => replicationState !== 'Established' && replicationState !== 'Off')
-  // Once the copy has ended, a paused resync would keep the disk Inconsistent.
-  if (state === 'copying' && (!hasDisk(resource, 'Inconsistent') || resource.connections.some(isResyncing))) return undefined
-  const hasSource = state === 'full' && resource.connections.some((one) => isConnectedUpToDate(one) && !isUnproven(view, one))
-  for (const connection of resource.connections) {
-    const { peer, peerNodeId, connectionState } = connection
-    const target = { resource: resource.name, peer, peerNodeId, volumes: resource.volumes.map(({ volume }) => volume) }
-    const isUnwanted = hasSource && isUnproven(view, connection)
-    if (isUnwanted && connectionState === 'Connected' && !isPausedHere(connection))
-      return { kind: 'run', command: { kind: 'pause-resync', ...target }, why: `the replica on ${peer} must not be the source of a repair` }
-    if (!isUnwanted && paused.has(peer))
-      return { kind: 'run', command: { kind: 'resume-resync', ...target }, why: `the replica on ${peer} may be a resync source again` }
-  }
-  return undefined
-}
+export const isUnproven = ({ currentReplicas }: RepairView, one: Connection): boolean =>
+  !isDisklessPeer(one) && !currentReplicas().has(one.peer)
 
 /** A target that the writer does not reach would become UpToDate without the writes since the copy. */
 const reachesWriters = ({ resource }: RepairView, ends: readonly StorageEntry[]): boolean =>

@@ -153,7 +153,10 @@ function connectionOf(world: World, mesh: Mesh, side: MeshSide, end: MeshEnd, ea
   const lossesAtConnect = lossesAtConnectOf(end)
   const looksConsistent = end.isStranded === true || staysConsistent(seen)
   const peerDiskState = !seen ? whenAway : end.isSkipped && !isPeerClient ? 'Outdated' : looksConsistent ? 'Consistent' : seen.disk
-  const replicationState = replicationOf(side, seen, end.isPaused === true || (seen && endTo(seen, side.node))?.isPaused === true)
+  const isPausedByPeer = (seen && endTo(seen, side.node))?.isPaused === true
+  const replicationState = replicationOf(side, seen, end.isPaused === true || isPausedByPeer)
+  const hasOtherSource = replicationState === 'PausedSyncS' && (seen?.resyncsFrom ?? seen?.syncSource ?? side.node) !== side.node
+  const pauses = [...(end.isPaused === true ? ['user'] : []), ...(isPausedByPeer || hasOtherSource ? ['peer'] : [])]
   const leftMs = replicationState === 'SyncTarget' ? Math.max(0, side.syncedAtMs - world.timeline.nowMs) : 0
   const marks = Math.min(end.marks, MAX_MARKED_BLOCKS) + Math.min(Math.floor(leftMs / RESYNC_STEP_MS), 2 ** 20)
   return {
@@ -171,7 +174,7 @@ function connectionOf(world: World, mesh: Mesh, side: MeshSide, end: MeshEnd, ea
         replicationState,
         peerDiskState,
         isPeerClient,
-        resyncSuspended: end.isPaused === true ? 'user' : 'no',
+        resyncSuspended: pauses.join() || 'no',
         outOfSyncKib: side.disk === 'Diskless' ? 0 : 4 * marks,
       },
     ],
@@ -183,7 +186,7 @@ function replicationOf(side: MeshSide, peer: MeshSide | undefined, isPaused: boo
   if (side.disk === 'Inconsistent' && peer.disk === 'UpToDate') return isPaused ? 'PausedSyncT' : 'SyncTarget'
   if (peer.disk !== 'Inconsistent' || side.disk !== 'UpToDate') return 'Established'
   // A target takes one source at a time.
-  return isPaused || (peer.resyncsFrom ?? side.node) !== side.node ? 'PausedSyncS' : 'SyncSource'
+  return isPaused || (peer.resyncsFrom ?? peer.syncSource ?? side.node) !== side.node ? 'PausedSyncS' : 'SyncSource'
 }
 
 const shownOf = (world: World, mesh: Mesh, side: MeshSide): ShownResource => ({

@@ -1,0 +1,80 @@
+import { describe, expect, test } from 'vitest'
+import { AWAY, type End, volumeWith, WRITER } from '../../../../test/support/repair-readings.ts'
+import { commandLine } from '../commands.ts'
+import type { Resource } from '../model.ts'
+import { planPause } from './pauses.ts'
+import type { RepairView } from './repair.ts'
+
+function lineOf(
+  resource: Resource,
+  state: Parameters<typeof planPause>[1],
+  change: Partial<RepairView>,
+  returning: readonly string[] = [],
+) {
+  const view = { resource, paused: new Set(), currentReplicas: () => new Set(['a1']), ...change } as RepairView
+  const step = planPause(view, state, new Set(returning))
+  return step && commandLine(step.command).join(' ')
+}
+
+describe('the suspect b1, beside the current a1 and the unproven b2', () => {
+  const pause = (state: 'marks' | 'full' | 'copying', a1: End, b2: End, change: Partial<RepairView> = {}) => {
+    const resource = volumeWith({ a1, b2, a2: WRITER }, { disk: state === 'copying' ? 'Inconsistent' : 'UpToDate' })
+    return lineOf(resource, state, change)
+  }
+  const PAUSED = { resyncSuspended: 'user,dependency' }
+  const paused = new Set(['b2'])
+
+  test('b1 pauses resyncs once with each replica that is not shown to be current', () => {
+    expect(pause('full', {}, {})).toBe('pause-sync pvc-1 3 0')
+    expect([pause('full', {}, PAUSED, { paused }), pause('marks', {}, {})]).toEqual([undefined, undefined])
+  })
+
+  test('b1 keeps the pause while the copy runs, even without reports, and ends it although the disk stays Inconsistent', () => {
+    const during = (a1: End) =>
+      pause('copying', a1, { ...PAUSED, replicationState: 'PausedSyncT' }, { paused, currentReplicas: () => new Set() })
+    expect([during({ replicationState: 'SyncTarget' }), during({})]).toEqual([undefined, 'resume-sync pvc-1 3 0'])
+  })
+
+  test("b1 resumes after the copy or when it has no other source, but does not end an operator's pause", () => {
+    expect([pause('marks', {}, PAUSED, { paused }), pause('full', AWAY, PAUSED, { paused })]).toEqual(
+      Array(2).fill('resume-sync pvc-1 3 0'),
+    )
+    expect(pause('marks', {}, PAUSED)).toBeUndefined()
+  })
+})
+
+describe('a1, the source of b1 and b2', () => {
+  const running = (outOfSyncKib: number): End => ({ replicationState: 'SyncSource', peerDiskState: 'Inconsistent', outOfSyncKib })
+  const waiting = (kib: number, resyncSuspended = 'user'): End => ({ ...running(kib), replicationState: 'PausedSyncS', resyncSuspended })
+  const pause = (b1: End, b2: End, paused: readonly string[] = [], returning: readonly string[] = []) =>
+    lineOf(volumeWith({ b1, b2, a2: WRITER }), undefined, { paused: new Set(paused) }, returning)
+  const [PAUSE_B1, PAUSE_B2, RESUME_B2] = ['pause-sync pvc-1 1 0', 'pause-sync pvc-1 3 0', 'resume-sync pvc-1 3 0']
+
+  test('pauses the longer of two resyncs, and never a single one', () => {
+    expect([pause(running(8), running(4)), pause(running(4), running(8)), pause(running(4), {})]).toEqual([PAUSE_B1, PAUSE_B2, undefined])
+    expect([pause(running(4), waiting(8), ['b2']), pause(waiting(4), running(4), ['b1'])]).toEqual([undefined, undefined])
+  })
+
+  test('pauses one before it resumes the other', () => {
+    expect([pause(running(8), waiting(4), ['b2']), pause(waiting(8), waiting(4), ['b1', 'b2'])]).toEqual([PAUSE_B1, RESUME_B2])
+  })
+
+  test.each<[string, End]>([
+    ['has ended', {}],
+    ['has lost its connection', AWAY],
+    ['was paused by an operator', waiting(4)],
+  ])('resumes the second once the first %s', (_, b1) => {
+    expect(pause(b1, waiting(8), ['b2'])).toBe(RESUME_B2)
+  })
+
+  test('runs the second while the target of the first has paused that one', () => {
+    const steps = [pause(waiting(4, 'peer'), waiting(8), ['b2']), pause(waiting(4, 'user,peer'), waiting(8), ['b1', 'b2'])]
+    expect(steps).toEqual([PAUSE_B1, RESUME_B2])
+  })
+
+  test('pauses the second of two returning replicas before it connects', () => {
+    const both = ['b1', 'b2']
+    expect([pause(AWAY, AWAY, [], both), pause(running(8), AWAY, [], both)]).toEqual([PAUSE_B2, PAUSE_B2])
+    expect([pause(AWAY, AWAY, [], ['b2']), pause(AWAY, AWAY)]).toEqual([undefined, undefined])
+  })
+})

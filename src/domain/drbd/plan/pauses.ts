@@ -1,0 +1,68 @@
+/**
+ * Which resyncs this agent pauses (docs/protocol/suspect-replicas.md, "Paused resyncs"). Pure.
+ *
+ *   this node is                     it pauses                         because otherwise
+ *   a suspect that needs a copy      each source that is not current   it may choose that one as the source of its full copy
+ *   the source of several resyncs    all but one                       DRBD 9.3.3 can overwrite a new write with old data on one target
+ */
+import type { Need } from '../../../consensus/wire/storage-report.ts'
+import type { NextStep } from '../commands.ts'
+import { type Connection, hasDisk, isConnectedUpToDate, isDisklessPeer, isPausedHere, markedKib } from '../model.ts'
+import { isUnproven, type RepairView } from './repair.ts'
+
+const isTarget = ({ volumes }: Connection): boolean =>
+  volumes.some(({ replicationState }) => ['WFBitMapS', 'SyncSource', 'PausedSyncS'].includes(replicationState))
+
+/**
+ * At the source, a write waits for the read that one resync has begun. The other resync's read does not wait for that write, so its target
+ * gets the old data after the write. Nothing marks that block.
+ */
+function waitingTargets({ resource, paused }: RepairView, returning: ReadonlySet<string>): readonly Connection[] {
+  const targets = resource.connections.filter(isTarget)
+  const expected = resource.connections.filter(
+    (one) => returning.has(one.peer) && one.connectionState !== 'Connected' && !isDisklessPeer(one),
+  )
+  if (targets.length + expected.length < 2 || !hasDisk(resource, 'UpToDate')) return []
+  const canRun = ({ peer, volumes }: Connection): boolean =>
+    volumes.every(({ resyncSuspended }) => resyncSuspended === 'no' || (resyncSuspended === 'user' && paused.has(peer)))
+  const isPaused = ({ peer }: Connection): number => Number(paused.has(peer))
+  // The shortest resync goes first, so that a replica that was away briefly does not wait for a new disk.
+  const [first = expected.find(({ peer }) => !paused.has(peer))] = targets
+    .filter(canRun)
+    .toSorted((a, b) => markedKib(a) - markedKib(b) || isPaused(a) - isPaused(b))
+  return first ? [...targets, ...expected].filter((one) => one !== first) : []
+}
+
+/**
+ * @param state the suspicion of this replica, if the agents may repair it
+ * @param returning fenced replicas that this agent is connecting. They are paused beforehand, because both would begin at the same block
+ */
+export function planPause(
+  view: RepairView,
+  state: Need | 'copying' | undefined,
+  returning: ReadonlySet<string>,
+): Extract<NextStep, { kind: 'run' }> | undefined {
+  const { resource, paused } = view
+  const { name, connections } = resource
+  const waiting = waitingTargets(view, returning)
+  if (state !== 'full' && paused.size + waiting.length === 0) return undefined
+  const isResyncing = ({ peer, volumes }: Connection): boolean =>
+    !paused.has(peer) && volumes.some(({ replicationState }) => replicationState !== 'Established' && replicationState !== 'Off')
+  // Once the copy has ended, a paused resync would keep the disk Inconsistent.
+  if (state === 'copying' && (!hasDisk(resource, 'Inconsistent') || connections.some(isResyncing))) return undefined
+  const hasSource = state === 'full' && connections.some((one) => isConnectedUpToDate(one) && !isUnproven(view, one))
+  const unproven = hasSource ? connections.filter((one) => isUnproven(view, one)) : []
+  const step = (kind: 'pause-resync' | 'resume-resync', { peer, peerNodeId }: Connection, why: string) =>
+    ({
+      kind: 'run',
+      command: { kind, resource: name, peer, peerNodeId, volumes: resource.volumes.map(({ volume }) => volume) },
+      why,
+    }) as const
+  const source = unproven.find((one) => one.connectionState === 'Connected' && !isPausedHere(one))
+  if (source) return step('pause-resync', source, `the replica on ${source.peer} must not be the source of a repair`)
+  const target = waiting.find((one) => !isPausedHere(one))
+  if (target)
+    return step('pause-resync', target, `the resync to ${target.peer} waits for another one, because two at once can lose a write`)
+  const free = connections.find((one) => paused.has(one.peer) && !unproven.includes(one) && !waiting.includes(one))
+  return free && step('resume-resync', free, `resyncs with ${free.peer} may run again`)
+}
