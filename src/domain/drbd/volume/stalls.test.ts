@@ -23,6 +23,12 @@ test.each([
   expect([reconnects(resource, 9_999), reconnects(resource, 10_000)]).toEqual([false, true])
 })
 
+test('a peer that shows as resyncing from a third replica is stuck if its own agent reports a complete disk', () => {
+  const resource = withB1({ peerDiskState: 'Inconsistent', resyncSuspended: 'peer' })
+  const kindIf = (said) => nextStalls(new Map(), repairReading('a1', resource, { said })).get('b1')?.kind
+  expect([{ b1: {} }, { b1: { repair: { isIncomplete: true } } }, {}].map(kindIf)).toEqual(['stuck', undefined, undefined])
+})
+
 test('a Primary reconnects after ten seconds if only its peer is connected', () => {
   const frozen = withB1(AWAY, { role: 'Primary', isFrozen: true })
   const beside = (isConnected: boolean) => nextStalls(new Map(), repairReading('a1', frozen, { said: { b1: { isConnected } } }))

@@ -31,7 +31,7 @@ type StallReading = Pick<RepairReading, 'resource' | 'self' | 'reportOf' | 'isFe
 const isHalfOpen = ({ peer, connectionState }: Connection, { self, reportOf }: StallReading): boolean =>
   connectionState === 'Connecting' && endTo(reportOf(peer), self)?.isConnected === true
 
-function isStuck({ resource, isFenced }: StallReading, connection: Connection, resync: ResyncProgress | undefined): boolean {
+function isStuck({ resource, isFenced, reportOf }: StallReading, connection: Connection, resync: ResyncProgress | undefined): boolean {
   if (connection.connectionState !== 'Connected' || isDisklessPeer(connection)) return false
   if (isIn(connection, 'WFBitMapT', 'WFBitMapS')) return true
   const connected = resource.connections.filter(({ connectionState }) => connectionState === 'Connected')
@@ -41,8 +41,11 @@ function isStuck({ resource, isFenced }: StallReading, connection: Connection, r
   // A resync with a third replica, or a paused one, is progress.
   if (!connected.every(({ volumes }) => volumes.every(({ replicationState }) => replicationState === 'Established'))) return false
   if (hasDisk(resource, 'Inconsistent')) return reachesWriter && isConnectedUpToDate(connection)
+  // DRBD can miss the end of the peer's resync from a third replica.
+  const repair = reportOf(connection.peer)?.ends[0]?.repair
+  const hasEnded = repair !== undefined && repair.isIncomplete !== true
   const isLeftIncomplete =
-    hasDisk(connection, 'Inconsistent') && connection.volumes.every(({ resyncSuspended }) => resyncSuspended === 'no')
+    hasDisk(connection, 'Inconsistent') && (hasEnded || connection.volumes.every(({ resyncSuspended }) => resyncSuspended === 'no'))
   if (!hasDisk(resource, 'UpToDate')) return false
   if (isAllConnected(resource)) return hasDisk(connection, 'Consistent') || isLeftIncomplete
   // A fenced peer may stay away for days. Marks need a copy instead, because the handshake would erase them.
