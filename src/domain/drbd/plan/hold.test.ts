@@ -134,9 +134,18 @@ describe('one of three replicas that is still connected to a1', () => {
   })
 })
 
+test('a half-finished copy keeps a running writer out until it has its source again', () => {
+  const held = (a1: End, isFrozen: boolean) => {
+    const reportOf = (peer: string) =>
+      peer === 'a2' ? { ends: [storageEntry('a1', { isPrimary: true, isFrozen })], receivedAtMs: 2_000 } : undefined
+    return [...heldPeers({ ...facts, resource: cutOff({ disk: 'Inconsistent' }, { a1 }), reportOf })]
+  }
+  expect([held(AWAY, false), held({ replicationState: 'SyncTarget' }, false), held(AWAY, true)]).toEqual([['a2'], [], []])
+})
+
 describe.each(['Inconsistent', 'Attaching'] as const)('a replica that is %s', (disk) => {
   const held = (node: string, end: Partial<StorageEntry>, receivedAtMs = 2_000, a1 = AWAY) => {
-    const ends = [storageEntry(node === 'a1' ? 'a2' : 'a1', { isPrimary: node === 'a2', ...end })]
+    const ends = [storageEntry(node === 'a1' ? 'a2' : 'a1', { isPrimary: node === 'a2', isFrozen: node === 'a2', ...end })]
     const reportOf = (peer: string) => (peer === node ? { ends, receivedAtMs } : undefined)
     return [...heldPeers({ ...facts, resource: cutOff({ disk }, { a1 }), reportOf })]
   }
@@ -152,7 +161,7 @@ describe.each(['Inconsistent', 'Attaching'] as const)('a replica that is %s', (d
 
   test('keeps it out until it has the complete replica that is connected here, although it has a third one', () => {
     const heldIf = (toA1: boolean, a1: End) => {
-      const ends = [storageEntry('a3', { isPrimary: true }), storageEntry('a1', { isPrimary: true, isConnected: toA1 })]
+      const ends = [storageEntry('a3', { isPrimary: true, isFrozen: true }), storageEntry('a1', { isPrimary: true, isConnected: toA1 })]
       const reportOf = (peer: string) => (peer === 'a2' ? { ends, receivedAtMs: 2_000 } : undefined)
       return [...heldPeers({ ...facts, resource: cutOff({ disk }, { a1 }), reportOf })]
     }
@@ -165,7 +174,7 @@ describe.each(['Inconsistent', 'Attaching'] as const)('a replica that is %s', (d
   })
 
   test('admits it once either agent reports that it has a complete replica, or no longer writes', () => {
-    expect([held('a1', {}), held('a2', {}), held('a2', { isPeerUpToDate: false, isPrimary: false })]).toEqual([[], [], []])
+    expect([held('a1', {}, 2_000, {}), held('a2', {}), held('a2', { isPeerUpToDate: false, isPrimary: false })]).toEqual([[], [], []])
   })
 })
 

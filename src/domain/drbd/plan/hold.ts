@@ -6,8 +6,9 @@
  *   one beside another      a diskless writer     the same, for the one that the writer reaches second; they disconnect when it is back
  *   the last replica        a diskless writer     a power loss erases the marks of its last writes; one disconnect saves them
  *   an incomplete replica   a diskless writer     the writer starts a data generation that no complete replica has, and refuses all of them
- *   an Outdated replica     a diskless writer     the same, if another replica is complete
- *   either of these two     a diskless writer     DRBD outdates a complete replica that is connected to this one, and not to the writer
+ *   one without a source    a running writer      DRBD calls its half-finished copy UpToDate
+ *   an Outdated replica     a diskless writer     as for an incomplete one, if another replica is complete
+ *   any of these three      a diskless writer     DRBD outdates a complete replica that is connected to this one, and not to the writer
  *   a diskless writer       a rebooted replica    the same; that replica's agent may start after DRBD has connected
  */
 import type { StorageEntry } from '../../../consensus/wire/storage-report.ts'
@@ -140,6 +141,9 @@ export function heldPeers(facts: HoldFacts): ReadonlySet<string> {
         .flatMap(({ peer }) => endsOf(peer).filter((end) => end.peer === writer && isOfCompleteDisk(end)))
       return complete.length === 0 || complete.some(({ isConnected }) => isConnected)
     }
+    const hasSource = connections.some((one) => one.connectionState === 'Connected' && isComplete(one))
+    // A writer that stays frozen beside a complete replica may be waiting for this one.
+    if (hasDisk(resource, 'Inconsistent') && !hasSource) return endsOf(writer).some((end) => end.isFrozen && end.isPeerUpToDate)
     const servesIt = (one: Connection): boolean =>
       endsOf(one.peer).some((end) => end.peer === writer && end.isConnected && (end.isOwnUpToDate || hasDisk(one, 'UpToDate')))
     // Either agent may be down.
