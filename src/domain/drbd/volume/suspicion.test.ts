@@ -72,6 +72,17 @@ describe('a replica becomes suspect', () => {
     expect([{}, { signals: { resyncedFrom: 1 } }].map((a1) => back(a1, [], () => true))).toEqual(['full', undefined])
   })
 
+  test('but not if it left in order, or was resynced from a sound replica that is fenced too', () => {
+    const marked = { ...AWAY, outOfSyncKib: 8 }
+    const back = (own, b2: End, suspects: readonly string[] = []) => {
+      const previous = volumeWith({ a1: marked, b2 }, { signals: { last: 1 }, ...own })
+      return next(undefined, volumeWith({ a1: {}, b2 }), { previous, isFenced: (node) => node !== 'a1' }, suspects)
+    }
+    const source = { signals: { resyncedFrom: 1 } }
+    expect([back({ disk: 'Outdated' }, {}), back({}, source)]).toEqual([undefined, undefined])
+    expect([back({}, {}), back({}, source, ['b2'])]).toEqual(['full', 'full'])
+  })
+
   test('if it meets a suspect survivor with such writes, only if another survivor is current', () => {
     const previous = volumeWith({ a1: { ...AWAY, outOfSyncKib: 8 }, a2: AWAY })
     const back = (said: Said) =>

@@ -146,6 +146,8 @@ function arising(reading: RepairReading, isSuspectPeer: (peer: string) => boolea
 function unsharedWrites(reading: RepairReading, isSuspect: (peer: string) => boolean): Need | undefined {
   const { resource, previous, self, isFenced } = reading
   if (!isFenced(self) || previous === undefined || previous.resyncs !== resource.resyncs || !isComplete(resource)) return undefined
+  // A replica that leaves in order marks the last writes too, but its peers were connected and have them.
+  if (hasDisk(previous, 'Outdated')) return undefined
   const hasCurrentSurvivor = resource.connections.some(({ peer }) => reading.reportOf(peer)?.ends.some(isCurrentReplica))
   const survivors = resource.connections.filter((one) => !isFenced(one.peer) && isComplete(one))
   const hadMarks = ({ peer }: Connection): boolean => {
@@ -155,8 +157,9 @@ function unsharedWrites(reading: RepairReading, isSuspect: (peer: string) => boo
   // Such writes are marked for every survivor. Marks for only one are writes that the other has too, or has sent in a resync.
   // But a peer that was fenced with this node may have had them too, until its repair.
   const isEqual = (one: Connection): boolean => isConnectedUpToDate(one) && !hadMarks(one) && markedKib(one) === 0
-  const mayHaveHadThem = (one: Connection): boolean => reading.wasFencedWith(one.peer) && one.signals?.resyncedFrom === undefined
-  if (survivors.some((one) => isEqual(one) && !isSuspect(one.peer) && !mayHaveHadThem(one))) return undefined
+  const isProof = (one: Connection): boolean =>
+    one.signals?.resyncedFrom !== undefined || (survivors.includes(one) && !reading.wasFencedWith(one.peer))
+  if (resource.connections.some((one) => isEqual(one) && !isSuspect(one.peer) && isProof(one))) return undefined
   const isIdle = ({ peer, volumes, resyncs }: Connection): boolean =>
     volumes.every(({ replicationState }) => replicationState === 'Established') && connectionTo(previous, peer)?.resyncs === resyncs
   const met = survivors.find((one) => (hasCurrentSurvivor || !isSuspect(one.peer)) && hadMarks(one) && isIdle(one))
