@@ -393,10 +393,6 @@ test('two replicas that return together are resynced one after the other', async
     await site.wait(250)
     targets.add(volume.sides.flatMap(({ node, resyncsFrom }) => (resyncsFrom === undefined ? [] : site.world.nodes[node]?.name)).join())
   }
-  expect([...targets].filter((names) => names.includes(','))).toEqual([])
-  expect([targets.size > 1, outOfStep(volume), volume.sides.some(({ ends }) => ends.some(({ isPaused }) => isPaused))]).toEqual([
-    true,
-    undefined,
-    false,
-  ])
+  expect([...targets].filter((names) => names !== '').toSorted()).toEqual(['b1', 'b2'])
+  expect([outOfStep(volume), volume.sides.flatMap(({ ends }) => ends).filter(({ isPaused }) => isPaused)]).toEqual([undefined, []])
 })

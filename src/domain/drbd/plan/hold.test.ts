@@ -135,12 +135,13 @@ describe('one of three replicas that is still connected to a1', () => {
 })
 
 test('a half-finished copy keeps a running writer out until it has its source again', () => {
-  const held = (a1: End, isFrozen: boolean) => {
-    const reportOf = (peer: string) =>
-      peer === 'a2' ? { ends: [storageEntry('a1', { isPrimary: true, isFrozen })], receivedAtMs: 2_000 } : undefined
+  const held = (a1: End, isFrozen: boolean, lacked = ['b1']) => {
+    const ends = [storageEntry('a1', { isPrimary: true, isFrozen }), ...lacked.map((peer) => storageEntry(peer, { isConnected: false }))]
+    const reportOf = (peer: string) => (peer === 'a2' ? { ends, receivedAtMs: 2_000 } : undefined)
     return [...heldPeers({ ...facts, resource: cutOff({ disk: 'Inconsistent' }, { a1 }), reportOf })]
   }
   expect([held(AWAY, false), held({ replicationState: 'SyncTarget' }, false), held(AWAY, true)]).toEqual([['a2'], [], []])
+  expect(held(AWAY, true, ['b1', 'b2'])).toEqual(['a2'])
 })
 
 describe.each(['Inconsistent', 'Attaching'] as const)('a replica that is %s', (disk) => {

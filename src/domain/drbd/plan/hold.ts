@@ -142,8 +142,10 @@ export function heldPeers(facts: HoldFacts): ReadonlySet<string> {
       return complete.length === 0 || complete.some(({ isConnected }) => isConnected)
     }
     const hasSource = connections.some((one) => one.connectionState === 'Connected' && isComplete(one))
-    // A writer that stays frozen beside a complete replica may be waiting for this one.
-    if (hasDisk(resource, 'Inconsistent') && !hasSource) return endsOf(writer).some((end) => end.isFrozen && end.isPeerUpToDate)
+    // A writer that is frozen beside a complete replica, and lacks no other, waits for this one.
+    const lacked = endsOf(writer).filter((end) => !end.isConnected && facts.isVoter(end.peer))
+    if (hasDisk(resource, 'Inconsistent') && !hasSource)
+      return lacked.length <= 1 && endsOf(writer).some((end) => end.isFrozen && end.isPeerUpToDate)
     const servesIt = (one: Connection): boolean =>
       endsOf(one.peer).some((end) => end.peer === writer && end.isConnected && (end.isOwnUpToDate || hasDisk(one, 'UpToDate')))
     // Either agent may be down.

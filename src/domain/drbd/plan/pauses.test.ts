@@ -72,6 +72,11 @@ describe('a1, the source of b1 and b2', () => {
     expect(steps).toEqual([PAUSE_B1, RESUME_B2])
   })
 
+  test('never prefers a target that still waits for its bitmap, and ignores a dependency of its own disk', () => {
+    expect(pause({ replicationState: 'WFBitMapS', outOfSyncKib: 4 }, running(8))).toBe(PAUSE_B1)
+    expect(pause(waiting(4, 'dependency'), waiting(8, 'dependency'))).toBe(PAUSE_B2)
+  })
+
   test('pauses the second of two returning replicas before it connects', () => {
     const both = ['b1', 'b2']
     expect([pause(AWAY, AWAY, [], both), pause(running(8), AWAY, [], both)]).toEqual([PAUSE_B2, PAUSE_B2])

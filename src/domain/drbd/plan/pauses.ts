@@ -7,24 +7,25 @@
  */
 import type { Need } from '../../../consensus/wire/storage-report.ts'
 import type { NextStep } from '../commands.ts'
-import { type Connection, hasDisk, isConnectedUpToDate, isDisklessPeer, isPausedHere, markedKib } from '../model.ts'
+import { type Connection, hasDisk, isConnectedUpToDate, isDisklessPeer, isPausedHere, markedKib, type ReplicationState } from '../model.ts'
 import { isUnproven, type RepairView } from './repair.ts'
 
-const isTarget = ({ volumes }: Connection): boolean =>
-  volumes.some(({ replicationState }) => ['WFBitMapS', 'SyncSource', 'PausedSyncS'].includes(replicationState))
+const isIn = ({ volumes }: Connection, ...states: readonly ReplicationState[]): boolean =>
+  volumes.some(({ replicationState }) => states.includes(replicationState))
 
 /**
  * At the source, a write waits for the read that one resync has begun. The other resync's read does not wait for that write, so its target
  * gets the old data after the write. Nothing marks that block.
  */
 function waitingTargets({ resource, paused }: RepairView, returning: ReadonlySet<string>): readonly Connection[] {
-  const targets = resource.connections.filter(isTarget)
-  const expected = resource.connections.filter(
-    (one) => returning.has(one.peer) && one.connectionState !== 'Connected' && !isDisklessPeer(one),
-  )
+  const targets = resource.connections.filter((one) => isIn(one, 'SyncSource', 'PausedSyncS'))
+  // An exchange of bitmaps can hang, so it must not stop a resync that runs.
+  const isExpected = (one: Connection): boolean =>
+    one.connectionState === 'Connected' ? isIn(one, 'WFBitMapS') && !targets.includes(one) : returning.has(one.peer) && !isDisklessPeer(one)
+  const expected = resource.connections.filter(isExpected)
   if (targets.length + expected.length < 2 || !hasDisk(resource, 'UpToDate')) return []
-  const canRun = ({ peer, volumes }: Connection): boolean =>
-    volumes.every(({ resyncSuspended }) => resyncSuspended === 'no' || (resyncSuspended === 'user' && paused.has(peer)))
+  const canRun = (one: Connection): boolean =>
+    (paused.has(one.peer) || !isPausedHere(one)) && !one.volumes.every(({ resyncSuspended }) => resyncSuspended.includes('peer'))
   const isPaused = ({ peer }: Connection): number => Number(paused.has(peer))
   // The shortest resync goes first, so that a replica that was away briefly does not wait for a new disk.
   const [first = expected.find(({ peer }) => !paused.has(peer))] = targets

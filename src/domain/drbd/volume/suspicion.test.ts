@@ -1,6 +1,8 @@
 /** Each row of the table in suspicion.ts, as b1 sees it. */
 import { describe, expect, test } from 'vitest'
 import { AWAY, type End, repairReading, type Said, volumeWith, WRITER } from '../../../../test/support/repair-readings.ts'
+import { storageEntry } from '../../../../test/support/storage-entry.ts'
+import type { StorageEntry } from '../../../consensus/wire/storage-report.ts'
 import type { Resource } from '../model.ts'
 import { SUSPICION_SETTLE_MS } from '../times.ts'
 import { nextSuspicion, type Suspicion } from './suspicion.ts'
@@ -72,15 +74,23 @@ describe('a replica becomes suspect', () => {
     expect([{}, { signals: { resyncedFrom: 1 } }].map((a1) => back(a1, [], () => true))).toEqual(['full', undefined])
   })
 
-  test('but not if it left in order, or was resynced from a sound replica that is fenced too', () => {
-    const marked = { ...AWAY, outOfSyncKib: 8 }
-    const back = (own, b2: End, suspects: readonly string[] = []) => {
-      const previous = volumeWith({ a1: marked, b2 }, { signals: { last: 1 }, ...own })
-      return next(undefined, volumeWith({ a1: {}, b2 }), { previous, isFenced: (node) => node !== 'a1' }, suspects)
+  test('but not if it left in order, which a disk that is Outdated does not show alone', () => {
+    const back = (disk: 'Outdated' | 'UpToDate', hasConsented: boolean) => {
+      const previous = volumeWith({ a1: { ...AWAY, outOfSyncKib: 8 } }, { disk })
+      return next(undefined, volumeWith({ a1: {} }), { previous, hasConsented, isFenced: (node) => node === 'b1' })
+    }
+    expect([back('Outdated', true), back('Outdated', false), back('UpToDate', true)]).toEqual([undefined, 'full', 'full'])
+  })
+
+  test('nor if it was resynced from a fenced replica that has met the survivor and is sound', () => {
+    const back = (b2: End, ofB2: Partial<StorageEntry>) => {
+      const previous = volumeWith({ a1: { ...AWAY, outOfSyncKib: 8 }, b2 }, { signals: { last: 1 } })
+      const reportOf = (peer: string) => (peer === 'b2' ? { ends: [storageEntry('a1', ofB2)], receivedAtMs: 0 } : undefined)
+      return next(undefined, volumeWith({ a1: {}, b2 }), { previous, reportOf, isFenced: (node) => node !== 'a1' })
     }
     const source = { signals: { resyncedFrom: 1 } }
-    expect([back({ disk: 'Outdated' }, {}), back({}, source)]).toEqual([undefined, undefined])
-    expect([back({}, {}), back({}, source, ['b2'])]).toEqual(['full', 'full'])
+    expect(back(source, {})).toBeUndefined()
+    expect([back({}, {}), back(source, { isPeerUpToDate: false }), back(source, { isOwnUpToDate: false })]).toEqual(Array(3).fill('full'))
   })
 
   test('if it meets a suspect survivor with such writes, only if another survivor is current', () => {

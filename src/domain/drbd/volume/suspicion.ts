@@ -67,6 +67,8 @@ export interface RepairReading {
   readonly isFenced: (peer: string) => boolean
   /** The last fence of that peer was also the last one of this node. */
   readonly wasFencedWith: (peer: string) => boolean
+  /** This node consented to its present fence, as for a shutdown. */
+  readonly hasConsented?: boolean | undefined
   /** The takeover from the fenced peer is complete, so a writer may continue without it. */
   readonly isTakenOver: (peer: string) => boolean
   /** An operator has chosen this replica over that peer, whose accusation is older than that. */
@@ -147,7 +149,7 @@ function unsharedWrites(reading: RepairReading, isSuspect: (peer: string) => boo
   const { resource, previous, self, isFenced } = reading
   if (!isFenced(self) || previous === undefined || previous.resyncs !== resource.resyncs || !isComplete(resource)) return undefined
   // A replica that leaves in order marks the last writes too, but its peers were connected and have them.
-  if (hasDisk(previous, 'Outdated')) return undefined
+  if (reading.hasConsented === true && hasDisk(previous, 'Outdated')) return undefined
   const hasCurrentSurvivor = resource.connections.some(({ peer }) => reading.reportOf(peer)?.ends.some(isCurrentReplica))
   const survivors = resource.connections.filter((one) => !isFenced(one.peer) && isComplete(one))
   const hadMarks = ({ peer }: Connection): boolean => {
@@ -157,8 +159,12 @@ function unsharedWrites(reading: RepairReading, isSuspect: (peer: string) => boo
   // Such writes are marked for every survivor. Marks for only one are writes that the other has too, or has sent in a resync.
   // But a peer that was fenced with this node may have had them too, until its repair.
   const isEqual = (one: Connection): boolean => isConnectedUpToDate(one) && !hadMarks(one) && markedKib(one) === 0
+  const hasMetSurvivor = ({ peer }: Connection): boolean =>
+    reading.reportOf(peer)?.ends.some((end) => end.isOwnUpToDate && end.isPeerUpToDate && !isFenced(end.peer)) === true
   const isProof = (one: Connection): boolean =>
-    one.signals?.resyncedFrom !== undefined || (survivors.includes(one) && !reading.wasFencedWith(one.peer))
+    one.signals?.resyncedFrom === undefined
+      ? survivors.includes(one) && !reading.wasFencedWith(one.peer)
+      : survivors.includes(one) || hasMetSurvivor(one)
   if (resource.connections.some((one) => isEqual(one) && !isSuspect(one.peer) && isProof(one))) return undefined
   const isIdle = ({ peer, volumes, resyncs }: Connection): boolean =>
     volumes.every(({ replicationState }) => replicationState === 'Established') && connectionTo(previous, peer)?.resyncs === resyncs

@@ -442,6 +442,9 @@ function changeDisk(mesh: Mesh, side: MeshSide, events: MeshEvents): void {
     if (source) side.isCopyDue = false
     if (side.resyncsFrom !== source?.node) mesh.changes += 1
     side.resyncsFrom = source?.node
+    // A paused resync makes no progress.
+    side.syncedAtMs += events.nowMs - (side.pausedAtMs ?? events.nowMs)
+    side.pausedAtMs = !source && linkedPeers(mesh, side).some(({ disk }) => disk === 'UpToDate') ? events.nowMs : undefined
     if (!source || events.nowMs < side.syncedAtMs || !events.passes(side.node, source.node)) return
     const hadNewest = contains(side.head, mesh.acknowledged)
     copyMarked(side, source)

@@ -110,6 +110,8 @@ export interface MeshSide {
   isCopyDue?: boolean
   /** Its resync has begun, from this peer. */
   resyncsFrom?: number | undefined
+  /** When its resync was last found paused. */
+  pausedAtMs?: number | undefined
   /** It has become UpToDate before the writer knew, so the next write misses it. */
   missesNextWrite?: boolean
   /** That write then hangs, because this replica never confirms the writer's new generation. */
