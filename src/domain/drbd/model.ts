@@ -222,9 +222,12 @@ export const isComplete = (end: Resource | Connection): boolean => hasDisk(end, 
 export const mayServeReads = (connection: Connection): boolean =>
   isConnectedUpToDate(connection) || (connection.connectionState === 'Connecting' && !hasDisk(connection, 'Inconsistent'))
 
+/** Whether any volume of the connection is in one of these replication states. */
+export const isIn = ({ volumes }: Connection, ...states: readonly ReplicationState[]): boolean =>
+  volumes.some(({ replicationState }) => states.includes(replicationState))
+
 /** This node is the target of a resync from the peer, which may be paused. */
-export const isResyncSource = ({ volumes }: Connection): boolean =>
-  volumes.some(({ replicationState }) => replicationState === 'SyncTarget' || replicationState === 'PausedSyncT')
+export const isResyncSource = (connection: Connection): boolean => isIn(connection, 'SyncTarget', 'PausedSyncT')
 
 /** Whether `pause-sync` is in effect at this end. */
 export const isPausedHere = ({ volumes }: Connection): boolean =>

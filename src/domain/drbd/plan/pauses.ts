@@ -7,11 +7,8 @@
  */
 import type { Need } from '../../../consensus/wire/storage-report.ts'
 import type { NextStep } from '../commands.ts'
-import { type Connection, hasDisk, isConnectedUpToDate, isDisklessPeer, isPausedHere, markedKib, type ReplicationState } from '../model.ts'
+import { type Connection, hasDisk, isConnectedUpToDate, isDisklessPeer, isIn, isPausedHere, markedKib } from '../model.ts'
 import { isUnproven, type RepairView } from './repair.ts'
-
-const isIn = ({ volumes }: Connection, ...states: readonly ReplicationState[]): boolean =>
-  volumes.some(({ replicationState }) => states.includes(replicationState))
 
 /**
  * At the source, a write waits for the read that one resync has begun. The other resync's read does not wait for that write, so its target

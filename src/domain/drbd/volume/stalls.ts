@@ -1,5 +1,5 @@
 /** Notices two connected replicas that are neither in sync nor making progress (docs/protocol/suspect-replicas.md, "Stalled resyncs"). Pure. */
-import { type Connection, connectionTo, hasDisk, isAllConnected, isConnectedUpToDate, isDisklessPeer, markedKib } from '../model.ts'
+import { type Connection, connectionTo, hasDisk, isAllConnected, isConnectedUpToDate, isDisklessPeer, isIn, markedKib } from '../model.ts'
 import { IDLE_RESYNC_MS, STALLED_AFTER_MS } from '../times.ts'
 import type { ResyncProgress } from './resync-progress.ts'
 import { endTo, isNew, type RepairReading } from './suspicion.ts'
@@ -21,9 +21,6 @@ export interface Stall {
 }
 
 export type Stalls = ReadonlyMap<string, Stall>
-
-const isIn = ({ volumes }: Connection, ...states: readonly string[]): boolean =>
-  volumes.some(({ replicationState }) => states.includes(replicationState))
 
 type StallReading = Pick<RepairReading, 'resource' | 'self' | 'reportOf' | 'isFenced' | 'nowMs'>
 
