@@ -30,7 +30,7 @@ export type RepairFacts = Omit<AccusationReading, 'resource' | 'previous' | 'isS
 
 export function reviewRepair(volume: UpVolume, volumes: Volumes, facts: RepairFacts): void {
   const { resource, previous, lastWriting, saved } = volume
-  const { self, reportOf, isFenced, wasFencedWith, hasConsented, isTakenOver, incarnationOf, nowMs } = facts
+  const { self, reportOf, isFenced, wasFencedWith, isTakenOver, incarnationOf, nowMs } = facts
   // An operator may choose this replica before its agent hears of an accusation. The choice stands, so the other replicas need a full copy.
   const isOverruled = (peer: string): boolean => facts.isApprovedOver(peer) && accusationIn(endTo(reportOf(peer), self)) !== undefined
   const overruled = resource.connections.map(({ peer }) => peer).filter(isOverruled)
@@ -47,7 +47,6 @@ export function reviewRepair(volume: UpVolume, volumes: Volumes, facts: RepairFa
     reportOf,
     isFenced,
     wasFencedWith,
-    hasConsented,
     isTakenOver,
     incarnationOf,
     nowMs,

@@ -1,7 +1,7 @@
 /** Applies the pure rules to one volume: gathers their inputs, and records their results in the volume. Adapter shell. */
 import { formatOf } from '../../../consensus/protocol/formats.ts'
 import type { NodeId } from '../../../consensus/protocol/ids.ts'
-import { consentedNodes, memberOf, type Membership } from '../../../consensus/protocol/membership.ts'
+import { memberOf, type Membership } from '../../../consensus/protocol/membership.ts'
 import { nodeProof } from '../../../consensus/protocol/proof.ts'
 import type { YesOrNo } from '../../../consensus/protocol/reasons.ts'
 import { entriesFor, type StorageEntry } from '../../../consensus/wire/storage-report.ts'
@@ -126,7 +126,6 @@ export class VolumeReview {
       reportOf,
       isFenced: (peer) => !isUnfenced(peer),
       wasFencedWith: (peer) => now !== undefined && memberOf(now, peer as NodeId)?.lastFence === state.epoch.own?.lastFence,
-      hasConsented: now && consentedNodes(now).has(this.#self),
       isApprovedOver: (peer) =>
         now !== undefined && saved.approval?.fences.has(peer) === true && approvedBy(saved.approval, now) !== undefined,
       isTakenOver: (peer) => now !== undefined && isSettled(verdict, now, peer),

@@ -74,12 +74,12 @@ describe('a replica becomes suspect', () => {
     expect([{}, { signals: { resyncedFrom: 1 } }].map((a1) => back(a1, [], () => true))).toEqual(['full', undefined])
   })
 
-  test('but not if it left in order, which a disk that is Outdated does not show alone', () => {
-    const back = (disk: 'Outdated' | 'UpToDate', hasConsented: boolean) => {
+  test('but not after a shutdown or a boot, when its marks may be writes that the survivor has missed', () => {
+    const back = (disk: 'Outdated' | 'Consistent' | 'UpToDate') => {
       const previous = volumeWith({ a1: { ...AWAY, outOfSyncKib: 8 } }, { disk })
-      return next(undefined, volumeWith({ a1: {} }), { previous, hasConsented, isFenced: (node) => node === 'b1' })
+      return next(undefined, volumeWith({ a1: {} }), { previous, isFenced: (node) => node === 'b1' })
     }
-    expect([back('Outdated', true), back('Outdated', false), back('UpToDate', true)]).toEqual([undefined, 'full', 'full'])
+    expect([back('Outdated'), back('Consistent'), back('UpToDate')]).toEqual([undefined, undefined, 'full'])
   })
 
   test('nor if it was resynced from a fenced replica that has met the survivor and is sound', () => {

@@ -67,8 +67,6 @@ export interface RepairReading {
   readonly isFenced: (peer: string) => boolean
   /** The last fence of that peer was also the last one of this node. */
   readonly wasFencedWith: (peer: string) => boolean
-  /** This node consented to its present fence, as for a shutdown. */
-  readonly hasConsented?: boolean | undefined
   /** The takeover from the fenced peer is complete, so a writer may continue without it. */
   readonly isTakenOver: (peer: string) => boolean
   /** An operator has chosen this replica over that peer, whose accusation is older than that. */
@@ -148,8 +146,8 @@ function arising(reading: RepairReading, isSuspectPeer: (peer: string) => boolea
 function unsharedWrites(reading: RepairReading, isSuspect: (peer: string) => boolean): Need | undefined {
   const { resource, previous, self, isFenced } = reading
   if (!isFenced(self) || previous === undefined || previous.resyncs !== resource.resyncs || !isComplete(resource)) return undefined
-  // A replica that leaves in order marks the last writes too, but its peers were connected and have them.
-  if (reading.hasConsented === true && hasDisk(previous, 'Outdated')) return undefined
+  // After a shutdown or a boot, the marks may be acknowledged writes, and nothing shows that a survivor has them.
+  if (!hasDisk(previous, 'UpToDate')) return undefined
   const hasCurrentSurvivor = resource.connections.some(({ peer }) => reading.reportOf(peer)?.ends.some(isCurrentReplica))
   const survivors = resource.connections.filter((one) => !isFenced(one.peer) && isComplete(one))
   const hadMarks = ({ peer }: Connection): boolean => {
