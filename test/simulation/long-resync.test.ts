@@ -172,6 +172,26 @@ describe('with three replicas, a VM on a resync target', () => {
   })
 })
 
+test('a half-finished copy keeps an idle writer out until its source is back', async () => {
+  const site = await siteOf([{ home: 'b2', replicas: ['a1', 'b1'] }], { paths: 2, hasReconnectRaces: true })
+  await replaceDisk(site, 'a1')
+  // A suspended writer starts no new data generation.
+  site.apply({ kind: 'storage', target: 'b2', how: 'snapshot', forMs: 12_000 })
+  site.apply({ kind: 'cut', from: 'a', to: 'b', isOneWay: false, path: STORAGE_PATH })
+  await site.wait(3_000)
+  site.apply({ kind: 'heal', between: ['a1', 'b2'] })
+  await site.wait(5_000)
+  const target = meshSideOn(site.world.volumes[0] as Mesh, 0) as MeshSide
+  const whileApart = target.disk
+  site.apply({ kind: 'heal' })
+  await site.wait(20_000)
+  expect([whileApart, target.ends.map(({ connection }) => connection), site.suspects]).toEqual([
+    'Inconsistent',
+    ['Connected', 'Connected'],
+    [],
+  ])
+})
+
 test('a short cut does not outdate a complete replica that is connected to a resync target', async () => {
   const volumes = Array.from({ length: 6 }, () => ({ home: 'b2', replicas: ['a1', 'a2', 'b1'] }))
   const site = await siteOf(volumes, { hasReconnectRaces: true })

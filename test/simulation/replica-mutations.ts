@@ -84,4 +84,20 @@ export const replicaMutations: readonly DirectedMutation[] = [
         isLeftUnrepaired: true,
       }),
   },
+  {
+    name: 'a source resyncs two targets at once beside a diskless writer',
+    edits: [edit('domain/drbd/plan/pauses.ts#waitingTargets', 'targets.length + expected.length < 2', 'true')],
+    caughtBy: 'P4 no stale start',
+    seeds: 3,
+    schedule: (seed) =>
+      scheduleOf(seed, {
+        options: { ...diskless(['a1', 'a2', 'b1']), hasReconnectRaces: true, resyncMs: [10_000, 10_000] },
+        planned: [
+          [5_000, { kind: 'power-off', target: 'a' }],
+          [12_000, { kind: 'power-on', target: 'a' }],
+        ],
+        untilMs: 30_000,
+        isLeftUnrepaired: true,
+      }),
+  },
 ]

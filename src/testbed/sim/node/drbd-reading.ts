@@ -20,6 +20,7 @@ import {
   hasDoomedWrite,
   hasQuorum,
   linkedPeer,
+  looksUpToDate,
   type Mesh,
   type MeshEnd,
   type MeshSide,
@@ -152,7 +153,8 @@ function connectionOf(world: World, mesh: Mesh, side: MeshSide, end: MeshEnd, ea
   const whenAway = !isKnownBehind ? 'DUnknown' : end.isPeerIncomplete ? 'Inconsistent' : 'Outdated'
   const lossesAtConnect = lossesAtConnectOf(end)
   const looksConsistent = end.isStranded === true || staysConsistent(seen)
-  const peerDiskState = !seen ? whenAway : end.isSkipped && !isPeerClient ? 'Outdated' : looksConsistent ? 'Consistent' : seen.disk
+  const heard = seen && (looksConsistent ? 'Consistent' : looksUpToDate(seen) ? 'UpToDate' : seen.disk)
+  const peerDiskState = !heard ? whenAway : end.isSkipped && !isPeerClient ? 'Outdated' : heard
   const isPausedByPeer = (seen && endTo(seen, side.node))?.isPaused === true
   const replicationState = replicationOf(side, seen, end.isPaused === true || isPausedByPeer)
   const hasOtherSource = replicationState === 'PausedSyncS' && (seen?.resyncsFrom ?? seen?.syncSource ?? side.node) !== side.node

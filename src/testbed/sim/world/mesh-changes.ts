@@ -94,7 +94,7 @@ export function runMeshCommand(mesh: Mesh, side: MeshSide, command: DrbdCommand,
     case 'release':
     case 'secondary-force':
     default:
-      if (side.isHanging && mesh.hasReconnectRaces === true) leaveUnsharedWrite(mesh, side)
+      leaveUnsharedWrite(mesh, side)
       closeMesh(mesh, side.node)
       return true
   }
@@ -114,8 +114,9 @@ function startGeneration(mesh: Mesh, side: MeshSide): void {
   }
 }
 
-/** Seen on DRBD 9.3.3: the write that hung stays on the replicas that the writer still had. They mark it when the writer is demoted. */
+/** Seen on DRBD 9.3.3: the write that hung stays on the replicas that the writer still had. They mark it when the writer ends. */
 function leaveUnsharedWrite(mesh: Mesh, writer: MeshSide): void {
+  if (!writer.isHanging || mesh.hasReconnectRaces !== true) return
   for (const side of mirrorsOf(mesh, writer)) {
     const away = side.ends.filter(({ peer, connection }) => connection !== 'Connected' && meshSideOn(mesh, peer)?.part === 'replica')
     for (const end of away) end.marks += 1
@@ -142,6 +143,7 @@ function leaveMesh(mesh: Mesh, side: MeshSide, peer: number): boolean {
 export function rebootMesh(mesh: Mesh, node: number): boolean {
   const side = meshSideOn(mesh, node)
   if (!side) return false
+  leaveUnsharedWrite(mesh, side)
   closeMesh(mesh, node)
   const isSure = side.ends.every((end) => !end.isLocked || end.isPeerOutdated || meshSideOn(mesh, end.peer)?.part !== 'replica')
   if (side.disk === 'UpToDate' && !isSure) side.disk = 'Consistent'
@@ -216,6 +218,7 @@ export function copyAnew(mesh: Mesh, node: number, untilMs: number): void {
   if (side?.part !== 'replica') return
   side.head = undefined
   side.claim = undefined
+  side.sourceClaim = undefined
   side.unsharedWrite = undefined
   side.isCutShort = false
   side.isCopyDue = true

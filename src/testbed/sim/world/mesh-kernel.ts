@@ -8,6 +8,7 @@ import {
   hasDoomedWrite,
   linkedPeer,
   linkedPeers,
+  looksUpToDate,
   type Mesh,
   type MeshEnd,
   type MeshSide,
@@ -145,9 +146,6 @@ export function loseEnd(mesh: Mesh, side: MeshSide, end: MeshEnd, events: Pick<M
   events.frozen(mesh, side)
 }
 
-/** A peer that has lost power shows its last state until its connection times out. */
-const looksUpToDate = (peer: MeshSide | undefined): boolean => peer?.disk === 'UpToDate' || (peer?.disk === 'Consistent' && !peer.isUp)
-
 /** Two replicas of one generation clear their marks when one of them loses the writer. */
 function loseWriter(mesh: Mesh, side: MeshSide): void {
   const isSource = side.disk === 'UpToDate' && !side.isPrimary
@@ -189,6 +187,7 @@ function meet(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): void {
   const isOfDisks = a.disk !== 'Diskless' && b.disk !== 'Diskless'
   if (isOfDisks ? !joinDisks(mesh, a, b, events) : !fits(mesh, a, b) || !fits(mesh, b, a)) return
   mesh.changes += 1
+  for (const side of [a, b]) raiseTarget(mesh, side, side === a ? b : a, events)
   if (!atA.isPeerOutdated) meetAsWriter(mesh, a, b)
   if (!atB.isPeerOutdated) meetAsWriter(mesh, b, a)
   for (const side of [a, b]) side.isLeftOutdated &&= false
@@ -279,6 +278,16 @@ function raise(mesh: Mesh, writer: MeshSide, replica: MeshSide, events: MeshEven
   }
   replica.missesNextWrite ||=
     writer.isFrozen && mesh.sides.some((one) => one !== replica && one.disk === 'UpToDate') && events.isWriteMissed()
+}
+
+/** Seen on DRBD 9.3.3: a resync target without its source becomes UpToDate as a diskless writer of the source's generation connects. */
+function raiseTarget(mesh: Mesh, writer: MeshSide, target: MeshSide, events: MeshEvents): void {
+  if (mesh.hasReconnectRaces !== true || !writer.isPrimary || writer.disk !== 'Diskless' || target.disk !== 'Inconsistent') return
+  if (writer.claim === undefined || target.sourceClaim !== writer.claim || linkedPeers(mesh, target).some(looksUpToDate)) return
+  Object.assign(target, { disk: 'UpToDate', claim: writer.claim, isGapUnmarked: true, sourceClaim: undefined, syncSource: undefined })
+  if (hasGap(target)) target.missedAtMs ??= events.nowMs
+  raise(mesh, writer, target, events)
+  signal(mesh, target, 'disturbed')
 }
 
 /** Seen on DRBD 9.3.3: a diskless writer that regains its first replica resumes without a new data generation. */
@@ -418,6 +427,7 @@ function copyMarked(side: MeshSide, source: MeshSide): void {
   side.resyncs += 1
   side.syncSource = undefined
   side.resyncsFrom = undefined
+  side.overlapsSinceMs = undefined
 }
 
 /** `pause-sync` at either end stops resyncs in both directions. */
@@ -425,6 +435,18 @@ export const resyncSources = (mesh: Mesh, side: MeshSide): readonly MeshSide[] =
   linkedPeers(mesh, side).filter(
     (peer) => peer.disk === 'UpToDate' && endTo(side, peer.node)?.isPaused !== true && endTo(peer, side.node)?.isPaused !== true,
   )
+
+/** On DRBD 9.3.3, about half of the overlaps of this length lost a write. */
+const HARMFUL_OVERLAP_MS = 5_000
+
+/** Seen on DRBD 9.3.3: of two targets that read the block which a VM on another node is writing, one can get the old data after the write. */
+function overlapResyncs(mesh: Mesh, target: MeshSide, source: MeshSide | undefined, { nowMs }: MeshEvents): void {
+  const peers = source && mesh.hasReconnectRaces === true ? linkedPeers(mesh, source) : []
+  const isSecond = peers.some(({ node, resyncsFrom }) => node < target.node && resyncsFrom === source?.node)
+  target.overlapsSinceMs =
+    isSecond && peers.some(({ isPrimary, isFrozen }) => isPrimary && !isFrozen) ? (target.overlapsSinceMs ?? nowMs) : undefined
+  if (nowMs - (target.overlapsSinceMs ?? nowMs) >= HARMFUL_OVERLAP_MS) Object.assign(target, { isCutShort: true, missedAtMs: nowMs })
+}
 
 function changeDisk(mesh: Mesh, side: MeshSide, events: MeshEvents): void {
   if (side.disk === 'Inconsistent') {
@@ -442,6 +464,8 @@ function changeDisk(mesh: Mesh, side: MeshSide, events: MeshEvents): void {
     if (source) side.isCopyDue = false
     if (side.resyncsFrom !== source?.node) mesh.changes += 1
     side.resyncsFrom = source?.node
+    if (source) side.sourceClaim = source.claim
+    overlapResyncs(mesh, side, source, events)
     // A paused resync makes no progress.
     side.syncedAtMs += events.nowMs - (side.pausedAtMs ?? events.nowMs)
     side.pausedAtMs = !source && linkedPeers(mesh, side).some(({ disk }) => disk === 'UpToDate') ? events.nowMs : undefined

@@ -104,12 +104,16 @@ export interface MeshSide {
   isRepaired?: boolean
   /** Since when its agent has called it current although it lacks a write. */
   staleVerdictSinceMs?: number | undefined
-  /** Its resync will end without the blocks that its previous source still had to send. */
+  /** Its resync will end without some blocks, which nothing marks. */
   isCutShort?: boolean
   /** Its next resync copies every block. */
   isCopyDue?: boolean
   /** Its resync has begun, from this peer. */
   resyncsFrom?: number | undefined
+  /** The data generation of its last source, which a resync target shows in a handshake. */
+  sourceClaim?: Write | undefined
+  /** Since when its source has resynced another target too, beside a writer on another node. */
+  overlapsSinceMs?: number | undefined
   /** When its resync was last found paused. */
   pausedAtMs?: number | undefined
   /** It has become UpToDate before the writer knew, so the next write misses it. */
@@ -283,6 +287,10 @@ export function linkedPeer(mesh: Mesh, side: MeshSide, end: MeshEnd): MeshSide |
 
 export const linkedPeers = (mesh: Mesh, side: MeshSide): readonly MeshSide[] =>
   side.ends.flatMap((end) => linkedPeer(mesh, side, end) ?? [])
+
+/** A peer that has lost power shows its last state until its connection times out. */
+export const looksUpToDate = (peer: MeshSide | undefined): boolean =>
+  peer?.disk === 'UpToDate' || (peer?.disk === 'Consistent' && !peer.isUp)
 
 export const allowsTwoPrimaries = (mesh: Mesh, side: MeshSide): boolean => side.staleTwoPrimaries ?? mesh.isMigrating
 

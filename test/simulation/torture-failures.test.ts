@@ -1,0 +1,89 @@
+/** Failures of the torture test that the agents do not prevent (docs/limits.md, "Failure rates"). The model must fail in the same way. */
+import { expect, test } from 'vitest'
+import { bindPod } from '../../src/testbed/sim/world/api.ts'
+import { hasGap, isReadByWriter } from '../../src/testbed/sim/world/mesh.ts'
+import { Site, type SitePlan } from '../bench/site-life/site.ts'
+
+const HOUR_MS = 3_600_000
+const B1 = 2
+
+async function siteOf(change: Partial<SitePlan> = {}): Promise<Site> {
+  const volumes = Array.from({ length: 6 }, () => ({ home: 'a2', replicas: ['a1', 'b1'] }))
+  const times = { rebootMs: [5_000, 5_000], watchdogMs: 5_000, fullCopyMs: HOUR_MS } as const
+  const site = new Site({ nodesOfRooms: [2, 2], paths: 2, hasReconnectRaces: true, ...times, volumes, ...change })
+  await site.wait(10_000)
+  return site
+}
+
+async function cutStorage(site: Site, from: string, to: string, forMs: number): Promise<void> {
+  site.apply({ kind: 'cut', from, to, isOneWay: false, path: 1 })
+  await site.wait(forMs)
+}
+
+/** The writers resume without b1 in their old data generation, so its replicas wait for a full copy when it is back. */
+async function withSuspectsOnB1(change: Partial<SitePlan> = {}): Promise<Site> {
+  const site = await siteOf(change)
+  site.apply({ kind: 'power-off', target: 'b1' })
+  await site.wait(3_000)
+  await cutStorage(site, 'a2', 'a1', 3_000)
+  site.apply({ kind: 'heal' })
+  await site.wait(30_000)
+  site.apply({ kind: 'power-on', target: 'b1' })
+  await site.wait(60_000)
+  return site
+}
+
+const readsOldData = ({ world }: Site): boolean =>
+  world.volumes.some((volume) => volume.sides.some((side) => hasGap(side) && isReadByWriter(volume, side)))
+
+test('a VM reads a suspect replica just after an adjust', async () => {
+  const site = await withSuspectsOnB1()
+  const before = readsOldData(site)
+  site.apply({ kind: 'storage', target: 'a2', how: 'adjust' })
+  const during = readsOldData(site)
+  await site.wait(5_000)
+  expect([before, during, readsOldData(site)]).toEqual([false, true, false])
+})
+
+test('a VM reads old data while every replica is suspect', async () => {
+  const site = await withSuspectsOnB1()
+  await cutStorage(site, 'a2', 'a1', 3_000)
+  site.apply({ kind: 'heal' })
+  await site.wait(30_000)
+  expect([site.suspects.some((replica) => replica.endsWith('a1')), readsOldData(site)]).toEqual([true, true])
+})
+
+test("a suspect replica on the VM's own node is repaired only after the VM has moved", async () => {
+  const site = await withSuspectsOnB1({ fullCopyMs: 40_000 })
+  site.apply({ kind: 'unfence', target: 'b1' })
+  await site.wait(5_000)
+  const waiting = site.world.volumes.findLast(({ sides }) => sides.some((side) => side.disk === 'UpToDate' && hasGap(side)))?.vm ?? -1
+  bindPod(site.world, waiting, B1)
+  await site.wait(300_000)
+  const before = site.suspects
+  site.apply({ kind: 'migrate', vm: waiting, to: 'a2' })
+  await site.wait(60_000)
+  expect([before, site.suspects]).toEqual([[`vm${waiting} on b1`], []])
+})
+
+test('a VM without any replica does not recover if a snapshot ends meanwhile', async () => {
+  const site = await siteOf()
+  await cutStorage(site, 'a2', 'b1', 3_000)
+  await cutStorage(site, 'a2', 'a1', 3_000)
+  site.apply({ kind: 'storage', target: 'a2', how: 'snapshot', vm: 0, forMs: 1_000 })
+  await site.wait(2_000)
+  site.apply({ kind: 'heal' })
+  await site.wait(60_000)
+  expect(site.writers).toEqual([undefined, 'a2', 'a2', 'a2', 'a2', 'a2'])
+})
+
+test('replicas differ in a write that was never acknowledged after a blackout during a cut', async () => {
+  const site = await siteOf()
+  await cutStorage(site, 'a', 'b', 3_000)
+  for (const kind of ['power-off', 'power-on'] as const) for (const target of ['a2', 'a1', 'b']) site.apply({ kind, target })
+  site.apply({ kind: 'heal' })
+  await site.wait(120_000)
+  const differing = site.world.volumes.filter(({ sides }) => sides.some(({ unsharedWrite }) => unsharedWrite === 'unmarked'))
+  expect([differing.length, site.suspects]).toEqual([6, []])
+  expect(site.harm([])).toMatchObject({ violations: [], down: 0 })
+})
