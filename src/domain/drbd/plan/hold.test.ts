@@ -141,7 +141,9 @@ test('a half-finished copy keeps a running writer out until it has its source ag
     return [...heldPeers({ ...facts, resource: cutOff({ disk: 'Inconsistent' }, { a1 }), reportOf })]
   }
   expect([held(AWAY, false), held({ replicationState: 'SyncTarget' }, false), held(AWAY, true)]).toEqual([['a2'], [], []])
-  expect(held(AWAY, true, ['b1', 'b2'])).toEqual(['a2'])
+  expect([held(AWAY, true, ['b1', 'a1']), held(AWAY, true, ['a1'])]).toEqual([['a2'], ['a2']])
+  // A resync that has ended leaves no marks. One that is stuck does.
+  expect([0, 4].map((outOfSyncKib) => held({ outOfSyncKib }, false))).toEqual([[], ['a2']])
 })
 
 describe.each(['Inconsistent', 'Attaching'] as const)('a replica that is %s', (disk) => {

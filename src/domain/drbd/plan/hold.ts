@@ -14,7 +14,18 @@
 import type { StorageEntry } from '../../../consensus/wire/storage-report.ts'
 import type { ShownResource } from '../adapter/show.ts'
 import type { NextStep } from '../commands.ts'
-import { type Connection, hasDisk, isComplete, isConnectedUpToDate, isDiskless, isDisklessPeer, type Resource } from '../model.ts'
+import {
+  type Connection,
+  connectionTo,
+  hasDisk,
+  isComplete,
+  isConnectedUpToDate,
+  isDiskless,
+  isDisklessPeer,
+  isResyncSource,
+  markedKib,
+  type Resource,
+} from '../model.ts'
 import { CUT_SPREAD_MS, HOLD_SETTLE_MS, MAX_HOLD_MS, MAX_WRITER_WAIT_MS, REPORT_AGE_MS } from '../times.ts'
 import { isFreezing } from '../volume/freeze-mode.ts'
 import { isConfirmed, type ReplicaMemory } from '../volume/memory.ts'
@@ -141,11 +152,13 @@ export function heldPeers(facts: HoldFacts): ReadonlySet<string> {
         .flatMap(({ peer }) => endsOf(peer).filter((end) => end.peer === writer && isOfCompleteDisk(end)))
       return complete.length === 0 || complete.some(({ isConnected }) => isConnected)
     }
-    const hasSource = connections.some((one) => one.connectionState === 'Connected' && isComplete(one))
+    const isCopied = (one: Connection): boolean => one.connectionState === 'Connected' && isComplete(one) && markedKib(one) === 0
+    const hasSource = connections.some((one) => isResyncSource(one) || isCopied(one))
     // A writer that is frozen beside a complete replica, and lacks no other, waits for this one.
     const lacked = endsOf(writer).filter((end) => !end.isConnected && facts.isVoter(end.peer))
+    const lacksOnlyThis = lacked.every(({ peer }) => connectionTo(resource, peer) === undefined)
     if (hasDisk(resource, 'Inconsistent') && !hasSource)
-      return lacked.length <= 1 && endsOf(writer).some((end) => end.isFrozen && end.isPeerUpToDate)
+      return lacksOnlyThis && endsOf(writer).some((end) => end.isFrozen && end.isPeerUpToDate)
     const servesIt = (one: Connection): boolean =>
       endsOf(one.peer).some((end) => end.peer === writer && end.isConnected && (end.isOwnUpToDate || hasDisk(one, 'UpToDate')))
     // Either agent may be down.
