@@ -131,3 +131,24 @@ test('a VM runs again after both its working replicas were fenced together, besi
   await site.wait(120_000)
   expect(site.harm([])).toMatchObject({ violations: [], down: 0 })
 })
+
+test('a fenced replica is not overwritten if a surviving writer has written only to it', async () => {
+  const volumes = [{ home: 'a2', replicas: ['a1', 'b1'] }]
+  const storage = { volumes, hasQuorum: false, upMs: [0, 0], fencing: 'between-rooms' } as const
+  const site = await siteWith(volumes, { paths: 2, rebootMs: [15_000, 15_000], watchdogMs: 30_000, storage })
+  for (const [from, to] of [
+    ['a', 'b'],
+    ['a1', 'a2'],
+  ] as const)
+    site.apply({ kind: 'cut', from, to, isOneWay: false, path: 1 })
+  await site.wait(3_000)
+  site.apply({ kind: 'crash', target: 'a2', backMs: 4_000 })
+  site.apply({ kind: 'heal', between: ['a2', 'b1'] })
+  await site.wait(3_000)
+  await power(site, 'power-off', 'a2', 500)
+  for (const to of ['a', 'witness', 'api']) site.apply({ kind: 'cut', from: 'b', to, isOneWay: false })
+  await site.wait(4_000)
+  site.apply({ kind: 'heal' })
+  await site.wait(15_000)
+  expect([site.suspects, site.world.counts.get('drbd copy-all')]).toEqual([['vm0 on a1', 'vm0 on b1'], undefined])
+})

@@ -74,6 +74,8 @@ export function repairReading(
     isTakenOver: () => false,
     isChosenOver: () => false,
     isRemembered: () => true,
+    wasPrimary: () => false,
+    isDiffering: false,
     incarnationOf: () => 'first',
     nowMs,
     ...change,

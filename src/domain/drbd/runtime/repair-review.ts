@@ -19,7 +19,10 @@ import { accusationIn, endTo, nextSuspicion } from '../volume/suspicion.ts'
 import type { UpVolume } from './volume.ts'
 import type { Volumes } from './volumes.ts'
 
-export type RepairFacts = Omit<AccusationReading, 'resource' | 'previous' | 'isSuspect' | 'isChosenOver' | 'isRemembered'> & {
+export type RepairFacts = Omit<
+  AccusationReading,
+  'resource' | 'previous' | 'isSuspect' | 'isChosenOver' | 'isRemembered' | 'wasPrimary' | 'isDiffering'
+> & {
   /** Whether an operator has accepted this replica for the present fence of that peer. */
   readonly isApprovedOver: (peer: string) => boolean
   /** Whether this agent may close and open the connection to that peer, if nothing is wrong with the volume. */
@@ -57,6 +60,8 @@ export function reviewRepair(volume: UpVolume, volumes: Volumes, facts: RepairFa
     isChosenOver: (peer: string) =>
       overruled.includes(peer) || (known?.get(peer)?.isChosen === true && endTo(reportOf(peer), self)?.repair?.isChosen !== true),
     isRemembered: (peer: string) => saved.memory?.has(peer) === true,
+    wasPrimary: (peer: string) => saved.memory?.get(peer)?.primaryInEpoch !== undefined,
+    isDiffering: saved.differing !== undefined,
   }
   const { mirrors, leftOut } = nextMirrors(saved.mirrors, reading, lastWriting)
   const { keepers, forgotten } = nextKeepers(saved.keepers, reading)

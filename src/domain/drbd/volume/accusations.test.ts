@@ -90,6 +90,14 @@ describe('a peer is accused', () => {
     expect([returned(true), returned(false), returned(true, ['a1'])]).toEqual([undefined, 'full', 'full'])
   })
 
+  test('also by a fenced node whose last writer is away and not fenced', () => {
+    const writer = { ...WRITER, ...AWAY }
+    const change = { previous: withB1({ ...AWAY, outOfSyncKib: 4 }, {}, writer), isFenced: (node) => node === 'a1', said }
+    const returned = (last) =>
+      need(withB1({}, {}, writer), { ...change, wasPrimary: (node) => node === last }, { awaitingResync: new Set(['b1']) })
+    expect([returned('a2'), returned('')]).toEqual(['full', undefined])
+  })
+
   test('nor for marks that appeared when this node and the writer were fenced, unless this node is un-fenced first', () => {
     const away = withB1({ ...AWAY, outOfSyncKib: 4 }, {}, { ...WRITER, peerRole: 'Secondary' })
     const needIf = (fenced, fencedAtReturn = fenced) => {

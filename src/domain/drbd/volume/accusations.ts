@@ -59,6 +59,8 @@ export interface AccusationReading extends RepairReading {
   readonly isSuspect: boolean
   /** The peer has, or may still have, a replica of the volume. */
   readonly isRemembered: (peer: string) => boolean
+  /** The peer was Primary when it was last connected. */
+  readonly wasPrimary: (peer: string) => boolean
   /** Identifies the state directory of a member. */
   readonly incarnationOf: (peer: string) => string | undefined
 }
@@ -182,8 +184,7 @@ function sighting(connection: Connection, wasAwaited: boolean, reading: Accusati
   const isAdopted = adopted !== undefined
   // A fenced node has also marked the writes that were in flight, and that a current survivor need not have.
   // That does not hold for the writes of a surviving writer.
-  const isSurvivor =
-    isGivenUpFor(peer, { ...reading, resource: previous ?? resource }) && reportOf(peer)?.ends.some(isCurrentReplica) === true
+  const isSurvivor = isGivenUpFor(peer, reading) && reportOf(peer)?.ends.some(isCurrentReplica) === true
   if ((wasAwaited && isLeftAlone && !isSurvivor) || (isAccusedByClient && !isAdopted)) return { need: 'full', signal }
   const isCopiedTo = isResynced(connection, reading) && isSyncedFromHere(connection) && markedKib(connection) > 0
   if (reading.isSuspect && isCopiedTo && adopted !== 'full') return { need: 'full', signal }
@@ -246,10 +247,10 @@ const missesWrites = (connection: Connection, reading: AccusationReading): boole
   (hasGainedMarks(connection, reading, true) || (reading.previous === undefined && isSkippedPeer(connection) && markedKib(connection) > 0))
 
 /** The forced demotion of a fenced writer marks its hanging writes. A survivor does not need them, so this replica is repaired instead. */
-const isGivenUpFor = (peer: string, { resource, previous, self, isFenced }: RepairReading): boolean =>
+const isGivenUpFor = (peer: string, { previous, self, isFenced, wasPrimary }: AccusationReading): boolean =>
   isFenced(self) &&
   !isFenced(peer) &&
-  [resource, previous].every((one) => one?.connections.every((end) => end.peerRole !== 'Primary' || isFenced(end.peer)))
+  previous?.connections.every((end) => isFenced(end.peer) || (end.peerRole !== 'Primary' && !wasPrimary(end.peer))) === true
 
 /** A Primary that waits to send its bitmap only marks its writes. If that hangs, a reconnect can erase the marks. */
 const isWrittenAround = ({ role }: Resource, connection: Connection): boolean =>

@@ -82,6 +82,14 @@ describe('a replica becomes suspect', () => {
     expect([back('Outdated'), back('Consistent'), back('UpToDate')]).toEqual([undefined, undefined, 'full'])
   })
 
+  test('nor if it was known to differ before', () => {
+    const change = { previous: volumeWith({ a1: { ...AWAY, outOfSyncKib: 8 } }), isFenced: (node) => node === 'b1' }
+    expect([true, false].map((isDiffering) => next(undefined, volumeWith({ a1: {} }), { ...change, isDiffering }))).toEqual([
+      undefined,
+      'full',
+    ])
+  })
+
   test('nor if it was resynced from a fenced replica that has met the survivor and is sound', () => {
     const back = (b2: End, ofB2: Partial<StorageEntry>) => {
       const previous = volumeWith({ a1: { ...AWAY, outOfSyncKib: 8 }, b2 }, { signals: { last: 1 } })

@@ -67,6 +67,8 @@ export interface RepairReading {
   readonly isFenced: (peer: string) => boolean
   /** The last fence of that peer was also the last one of this node. */
   readonly wasFencedWith: (peer: string) => boolean
+  /** This replica differs from another one, and only an operator can say which is right. */
+  readonly isDiffering: boolean
   /** The takeover from the fenced peer is complete, so a writer may continue without it. */
   readonly isTakenOver: (peer: string) => boolean
   /** An operator has chosen this replica over that peer, whose accusation is older than that. */
@@ -146,8 +148,8 @@ function arising(reading: RepairReading, isSuspectPeer: (peer: string) => boolea
 function unsharedWrites(reading: RepairReading, isSuspect: (peer: string) => boolean): Need | undefined {
   const { resource, previous, self, isFenced } = reading
   if (!isFenced(self) || previous === undefined || previous.resyncs !== resource.resyncs || !isComplete(resource)) return undefined
-  // After a shutdown or a boot, the marks may be acknowledged writes, and nothing shows that a survivor has them.
-  if (!hasDisk(previous, 'UpToDate')) return undefined
+  // After a shutdown, a boot or a verify, the marks may be acknowledged writes, and nothing shows that a survivor has them.
+  if (!hasDisk(previous, 'UpToDate') || reading.isDiffering) return undefined
   const hasCurrentSurvivor = resource.connections.some(({ peer }) => reading.reportOf(peer)?.ends.some(isCurrentReplica))
   const survivors = resource.connections.filter((one) => !isFenced(one.peer) && isComplete(one))
   const hadMarks = ({ peer }: Connection): boolean => {
