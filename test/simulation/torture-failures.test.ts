@@ -1,4 +1,4 @@
-/** Failures of the torture test that the agents do not prevent (docs/limits.md, "Failure rates"). The model must fail in the same way. */
+/** Failures of the torture test that the agents do not prevent (docs/limits.md). The model must fail on them too. */
 import { expect, test } from 'vitest'
 import { bindPod } from '../../src/testbed/sim/world/api.ts'
 import { hasGap, isReadByWriter } from '../../src/testbed/sim/world/mesh.ts'
@@ -33,16 +33,16 @@ async function withSuspectsOnB1(change: Partial<SitePlan> = {}): Promise<Site> {
   return site
 }
 
-const readsOldData = ({ world }: Site): boolean =>
-  world.volumes.some((volume) => volume.sides.some((side) => hasGap(side) && isReadByWriter(volume, side)))
+const staleReaders = ({ world }: Site): readonly string[] =>
+  world.volumes.filter((volume) => volume.sides.some((side) => hasGap(side) && isReadByWriter(volume, side))).map(({ name }) => name)
 
 test('a VM reads a suspect replica just after an adjust', async () => {
   const site = await withSuspectsOnB1()
-  const before = readsOldData(site)
+  const before = staleReaders(site)
   site.apply({ kind: 'storage', target: 'a2', how: 'adjust' })
-  const during = readsOldData(site)
+  const during = staleReaders(site)
   await site.wait(5_000)
-  expect([before, during, readsOldData(site)]).toEqual([false, true, false])
+  expect([before, during.length > 0, staleReaders(site)]).toEqual([[], true, []])
 })
 
 test('a VM reads old data while every replica is suspect', async () => {
@@ -50,7 +50,9 @@ test('a VM reads old data while every replica is suspect', async () => {
   await cutStorage(site, 'a2', 'a1', 3_000)
   site.apply({ kind: 'heal' })
   await site.wait(30_000)
-  expect([site.suspects.some((replica) => replica.endsWith('a1')), readsOldData(site)]).toEqual([true, true])
+  const suspects = staleReaders(site).flatMap((name) => [`${name} on a1`, `${name} on b1`])
+  expect(suspects).not.toEqual([])
+  expect(site.suspects).toEqual(expect.arrayContaining(suspects))
 })
 
 test("a suspect replica on the VM's own node is repaired only after the VM has moved", async () => {

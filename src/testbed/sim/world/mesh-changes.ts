@@ -143,7 +143,8 @@ function leaveMesh(mesh: Mesh, side: MeshSide, peer: number): boolean {
 export function rebootMesh(mesh: Mesh, node: number): boolean {
   const side = meshSideOn(mesh, node)
   if (!side) return false
-  leaveUnsharedWrite(mesh, side)
+  // DRBD resyncs the last writes of a crashed writer that has a disk.
+  if (side.disk === 'Diskless') leaveUnsharedWrite(mesh, side)
   closeMesh(mesh, node)
   const isSure = side.ends.every((end) => !end.isLocked || end.isPeerOutdated || meshSideOn(mesh, end.peer)?.part !== 'replica')
   if (side.disk === 'UpToDate' && !isSure) side.disk = 'Consistent'

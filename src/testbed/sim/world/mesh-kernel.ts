@@ -280,10 +280,12 @@ function raise(mesh: Mesh, writer: MeshSide, replica: MeshSide, events: MeshEven
     writer.isFrozen && mesh.sides.some((one) => one !== replica && one.disk === 'UpToDate') && events.isWriteMissed()
 }
 
-/** Seen on DRBD 9.3.3: a resync target without its source becomes UpToDate as a diskless writer of the source's generation connects. */
+/** Seen on DRBD 9.3.3: the target of a full copy that has lost its source becomes UpToDate as a diskless writer of its generation connects. */
 function raiseTarget(mesh: Mesh, writer: MeshSide, target: MeshSide, events: MeshEvents): void {
   if (mesh.hasReconnectRaces !== true || !writer.isPrimary || writer.disk !== 'Diskless' || target.disk !== 'Inconsistent') return
-  if (writer.claim === undefined || target.sourceClaim !== writer.claim || linkedPeers(mesh, target).some(looksUpToDate)) return
+  // One that only catches up is still in an older generation.
+  const isInGeneration = target.claim === undefined && writer.claim !== undefined && target.sourceClaim === writer.claim
+  if (!isInGeneration || linkedPeers(mesh, target).some(looksUpToDate)) return
   Object.assign(target, { disk: 'UpToDate', claim: writer.claim, isGapUnmarked: true, sourceClaim: undefined, syncSource: undefined })
   if (hasGap(target)) target.missedAtMs ??= events.nowMs
   raise(mesh, writer, target, events)

@@ -110,7 +110,7 @@ export interface MeshSide {
   isCopyDue?: boolean
   /** Its resync has begun, from this peer. */
   resyncsFrom?: number | undefined
-  /** The data generation of its last source, which a resync target shows in a handshake. */
+  /** The data generation of its last source. The target of a full copy shares it. */
   sourceClaim?: Write | undefined
   /** Since when its source has resynced another target too, beside a writer on another node. */
   overlapsSinceMs?: number | undefined
