@@ -169,7 +169,13 @@ describe.each(['Inconsistent', 'Attaching'] as const)('a replica that is %s', (d
       return [...heldPeers({ ...facts, resource: cutOff({ disk }, { a1 }), reportOf })]
     }
     expect([heldIf(false, {}), heldIf(false, { peerDiskState: 'Consistent' })]).toEqual([['a2'], ['a2']])
-    expect([heldIf(true, {}), heldIf(false, AWAY), heldIf(false, { peerDiskState: 'Outdated' })]).toEqual([[], [], []])
+    // A half-finished copy also needs its source.
+    const withoutSource = disk === 'Inconsistent' ? ['a2'] : []
+    expect([heldIf(true, {}), heldIf(false, AWAY), heldIf(false, { peerDiskState: 'Outdated' })]).toEqual([
+      [],
+      withoutSource,
+      withoutSource,
+    ])
   })
 
   test('admits it if it has a suspect replica, which DRBD calls UpToDate', () => {
