@@ -2,6 +2,7 @@
 import type { DrbdCommand } from '../../../domain/drbd/commands.ts'
 import { beginGeneration, loseEnd, resyncSources, saveMarks } from './mesh-kernel.ts'
 import {
+  absentReplicas,
   arePeers,
   closeMesh,
   endTo,
@@ -94,7 +95,7 @@ export function runMeshCommand(mesh: Mesh, side: MeshSide, command: DrbdCommand,
     case 'release':
     case 'secondary-force':
     default:
-      leaveUnsharedWrite(mesh, side)
+      leaveUnsharedWrite(mesh, side, true)
       closeMesh(mesh, side.node)
       return true
   }
@@ -114,13 +115,12 @@ function startGeneration(mesh: Mesh, side: MeshSide): void {
   }
 }
 
-/** Seen on DRBD 9.3.3: the write that hung stays on the replicas that the writer still had. They mark it when the writer ends. */
-function leaveUnsharedWrite(mesh: Mesh, writer: MeshSide): void {
+/** Seen on DRBD 9.3.3: the write that hung stays on the replicas that the writer still had. They mark it when they learn of its end. */
+function leaveUnsharedWrite(mesh: Mesh, writer: MeshSide, isNoticed: boolean): void {
   if (!writer.isHanging || mesh.hasReconnectRaces !== true) return
   for (const side of mirrorsOf(mesh, writer)) {
-    const away = side.ends.filter(({ peer, connection }) => connection !== 'Connected' && meshSideOn(mesh, peer)?.part === 'replica')
-    for (const end of away) end.marks += 1
-    if (away.length > 0) side.unsharedWrite ??= 'marked'
+    if (absentReplicas(mesh, side).length > 0) side.unsharedWrite ??= 'marked'
+    if (isNoticed) for (const end of absentReplicas(mesh, side)) end.marks += 1
   }
 }
 
@@ -144,7 +144,7 @@ export function rebootMesh(mesh: Mesh, node: number): boolean {
   const side = meshSideOn(mesh, node)
   if (!side) return false
   // DRBD resyncs the last writes of a crashed writer that has a disk.
-  if (side.disk === 'Diskless') leaveUnsharedWrite(mesh, side)
+  if (side.disk === 'Diskless') leaveUnsharedWrite(mesh, side, false)
   closeMesh(mesh, node)
   const isSure = side.ends.every((end) => !end.isLocked || end.isPeerOutdated || meshSideOn(mesh, end.peer)?.part !== 'replica')
   if (side.disk === 'UpToDate' && !isSure) side.disk = 'Consistent'

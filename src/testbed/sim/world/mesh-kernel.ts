@@ -1,5 +1,6 @@
 /** Simulated DRBD kernels: lost and restored connections, resyncs and disk states. */
 import {
+  absentReplicas,
   allowsTwoPrimaries,
   endTo,
   feedOf,
@@ -148,6 +149,7 @@ export function loseEnd(mesh: Mesh, side: MeshSide, end: MeshEnd, events: Pick<M
 
 /** Two replicas of one generation clear their marks when one of them loses the writer. */
 function loseWriter(mesh: Mesh, side: MeshSide): void {
+  if (side.unsharedWrite === 'marked') for (const end of absentReplicas(mesh, side)) end.marks ||= 1
   const isSource = side.disk === 'UpToDate' && !side.isPrimary
   for (const end of side.ends) end.owesReconciliation = isSource && end.connection === 'Connected' && end.isPeerIncomplete
   for (const peer of linkedPeers(mesh, side)) {

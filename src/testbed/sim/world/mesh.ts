@@ -288,6 +288,9 @@ export function linkedPeer(mesh: Mesh, side: MeshSide, end: MeshEnd): MeshSide |
 export const linkedPeers = (mesh: Mesh, side: MeshSide): readonly MeshSide[] =>
   side.ends.flatMap((end) => linkedPeer(mesh, side, end) ?? [])
 
+export const absentReplicas = (mesh: Mesh, side: MeshSide): readonly MeshEnd[] =>
+  side.ends.filter(({ peer, connection }) => connection !== 'Connected' && meshSideOn(mesh, peer)?.part === 'replica')
+
 /** A peer that has lost power shows its last state until its connection times out. */
 export const looksUpToDate = (peer: MeshSide | undefined): boolean =>
   peer?.disk === 'UpToDate' || (peer?.disk === 'Consistent' && !peer.isUp)
