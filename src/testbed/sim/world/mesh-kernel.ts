@@ -200,6 +200,7 @@ function meet(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): void {
     end.connection = 'Connected'
     end.silentSinceMs = Infinity
     end.isPeerOutdated = false
+    end.isPeerPrimary = meshSideOn(mesh, end.peer)?.isPrimary === true
     end.isPeerIncomplete = meshSideOn(mesh, end.peer)?.disk === 'Inconsistent'
     end.isSkipped = false
     end.isStranded = false
