@@ -4,10 +4,11 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { stringify } from 'yaml'
 import { type OpenState, openState } from '../../../src/app/agent/state/store.ts'
-import { freeTcpPort, freeUdpPort } from '../../../src/testbed/stand-ins/link/ports.ts'
+import { freeUdpPort } from '../../../src/testbed/stand-ins/link/ports.ts'
 import { bootId, clusterId, nodeId, room } from '../../../src/consensus/protocol/ids.ts'
 import { genesis, type Membership } from '../../../src/consensus/protocol/membership.ts'
 import { newDurable } from '../../../src/consensus/protocol/state.ts'
+import { freePort } from '../../e2e/cluster/ports.ts'
 import { createOwnPod, OWN_POD_UID } from '../../support/own-pod.ts'
 
 export interface NodeOnDisk {
@@ -76,7 +77,7 @@ export async function createNodeOnDisk({ node, server, more = {}, membership }: 
       containment: { form: 'processGroup', kubeletDirectory: join(directory, 'kubelet'), podUid: OWN_POD_UID, rebootMethod: 'none' },
       drbd: { procDrbd: join(directory, 'no-drbd') },
       bootIdFile: join(directory, 'boot_id'),
-      observe: { host: '127.0.0.1', port: await freeTcpPort('127.0.0.1') },
+      observe: { host: '127.0.0.1', port: await freePort() },
       log: { level: 'fatal' },
       ...more,
     }),
