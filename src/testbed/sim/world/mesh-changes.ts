@@ -115,12 +115,13 @@ function startGeneration(mesh: Mesh, side: MeshSide): void {
   }
 }
 
-/** Seen on DRBD 9.3.3: the write that hung stays on the replicas that the writer still had. They mark it when they learn of its end. */
+/** Seen on DRBD 9.3.3: the write that hung stays on the replicas that the writer still had. They mark it at its demotion or loss. */
 function leaveUnsharedWrite(mesh: Mesh, writer: MeshSide, isNoticed: boolean): void {
   if (!writer.isHanging || mesh.hasReconnectRaces !== true) return
   for (const side of mirrorsOf(mesh, writer)) {
-    if (absentReplicas(mesh, side).length > 0) side.unsharedWrite ??= 'marked'
-    if (isNoticed) for (const end of absentReplicas(mesh, side)) end.marks += 1
+    const absent = absentReplicas(mesh, side)
+    if (absent.length > 0) side.unsharedWrite ??= 'marked'
+    if (isNoticed) for (const end of absent) end.marks += 1
   }
 }
 
