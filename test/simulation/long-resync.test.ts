@@ -172,11 +172,12 @@ describe('with three replicas, a VM on a resync target', () => {
   })
 })
 
-test('a half-finished copy keeps an idle writer out until its source is back', async () => {
+test.each(['runs', 'is down'])('a half-finished copy whose agent %s at a cut keeps an idle writer out', async (agent) => {
   const site = await siteOf([{ home: 'b2', replicas: ['a1', 'b1'] }], { paths: 2, hasReconnectRaces: true })
   await replaceDisk(site, 'a1')
   // A suspended writer starts no new data generation.
   site.apply({ kind: 'storage', target: 'b2', how: 'snapshot', forMs: 12_000 })
+  if (agent === 'is down') site.apply({ kind: 'crash', target: 'a1', backMs: 2_500 })
   site.apply({ kind: 'cut', from: 'a', to: 'b', isOneWay: false, path: STORAGE_PATH })
   await site.wait(3_000)
   site.apply({ kind: 'heal', between: ['a1', 'b2'] })

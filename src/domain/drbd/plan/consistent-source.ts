@@ -16,7 +16,7 @@ export function planConsistentSource(
   nowMs: number,
 ): Extract<NextStep, { kind: 'run' }> | undefined {
   if (resource.role !== 'Secondary' || !isConsistent(resource)) return undefined
-  // A restarted agent does not know whether the peer that it finds lost was writing.
+  // A peer may have begun to write while this agent was down.
   const losses = [...(memory?.values() ?? [])].flatMap(({ primaryInEpoch, lostAtMs }) =>
     lostAtMs !== undefined && (primaryInEpoch !== undefined || lostAtMs === -Infinity) ? [lostAtMs] : [],
   )

@@ -1,11 +1,12 @@
 /** b1 has lost the other replica a1 and the diskless writer a2 at one second. */
 import { describe, expect, test } from 'vitest'
-import { snapshotOf } from '../../../../test/support/drbd-node.ts'
+import { rebooted, snapshotOf } from '../../../../test/support/drbd-node.ts'
 import { AWAY, type End, volumeWith, WRITER } from '../../../../test/support/repair-readings.ts'
 import { storageEntry } from '../../../../test/support/storage-entry.ts'
 import { remembered } from '../../../../test/support/survivor-views.ts'
 import type { StorageEntry } from '../../../consensus/wire/storage-report.ts'
 import { HOLD_SETTLE_MS, MAX_HOLD_MS, MAX_WRITER_WAIT_MS } from '../times.ts'
+import { NEW_VOLUME } from '../volume/saved-volume.ts'
 import { heldPeers, type HoldFacts, planHold, unreadyReplicas, waitingWriters } from './hold.ts'
 
 const cutOff = (own: Parameters<typeof volumeWith>[1] = {}, ends: Readonly<Record<string, End>> = {}) =>
@@ -20,6 +21,7 @@ const facts: HoldFacts = {
   lastFence: 3,
   reportOf: () => undefined,
   hasFirewall: false,
+  firstReadAtMs: 0,
   nowMs: 1_000,
 }
 
@@ -31,8 +33,20 @@ test.each(['UpToDate', 'Consistent'] as const)('a replica that is %s keeps the o
 
 test('behind a firewall, the disconnect waits until a handshake from before the last loss would show', () => {
   const memory = new Map([...memoryAt(1_000), ...remembered(['a1'], { lostAtMs: 0 })])
-  const commandAt = (nowMs: number) => planHold(cutOff(), heldPeers(facts), { memory, hasFirewall: true, nowMs })?.command.kind
+  const commandAt = (nowMs: number) => planHold(cutOff(), heldPeers(facts), { ...facts, memory, hasFirewall: true, nowMs })?.command.kind
   expect([commandAt(999 + HOLD_SETTLE_MS), commandAt(1_000 + HOLD_SETTLE_MS)]).toEqual([undefined, 'disconnect-force'])
+})
+
+test('the hold for a writer that was lost while the agent was down begins at its first reading', () => {
+  const after = (sinceMs: number) => {
+    const late = { ...facts, memory: memoryAt(-Infinity), hasFirewall: true, firstReadAtMs: 5_000, nowMs: 5_000 + sinceMs }
+    return [[...heldPeers(late)], planHold(cutOff(), heldPeers(late), late)?.command.kind]
+  }
+  expect([0, HOLD_SETTLE_MS, MAX_HOLD_MS].map(after)).toEqual([
+    [['a1'], undefined],
+    [['a1'], 'disconnect-force'],
+    [[], undefined],
+  ])
 })
 
 test('a writer with a disk also reconnects first, and an incomplete replica does not keep it out', () => {
@@ -71,7 +85,7 @@ test.each<[string, Partial<HoldFacts>]>([
   ['the time limit has passed', { nowMs: 1_000 + MAX_HOLD_MS }],
   ['any node has been fenced since', { lastFence: 4 }],
   ['the peers are fenced', { isVoter: () => false }],
-  ['no agent saw the loss, or the node has booted since', { memory: memoryAt(-Infinity) }],
+  ['the node has booted since', { memory: rebooted({ ...NEW_VOLUME, memory: memoryAt(1_000) }).memory }],
   ['the diskless node was not writing', { memory: remembered(['a1', 'a2'], { lostAtMs: 1_000 }) }],
   ['the volume has no freeze mode', { shown: snapshotOf(cutOff(), 'a1', 'a2').shown[0] }],
 ])('nothing is held if %s', (_, change) => {

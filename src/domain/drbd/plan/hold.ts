@@ -47,7 +47,17 @@ export interface HoldFacts {
   readonly hasFirewall: boolean
   /** See `nextUnsavedMarks`. */
   readonly hasUnsavedMarks?: boolean
+  /** When this process first read DRBD. */
+  readonly firstReadAtMs: number
   readonly nowMs: number
+}
+
+type HoldTimes = Pick<HoldFacts, 'memory' | 'firstReadAtMs' | 'nowMs'>
+
+/** The firewall learns of a loss before the memory does. A loss that no agent saw counts from the first reading. */
+function lostAtMsOf({ memory, firstReadAtMs, nowMs }: HoldTimes, peer: string): number {
+  const { lostAtMs = nowMs } = memory?.get(peer) ?? { lostAtMs: -Infinity }
+  return lostAtMs === -Infinity ? firstReadAtMs : lostAtMs
 }
 
 const NOBODY: ReadonlySet<string> = new Set()
@@ -58,9 +68,8 @@ function lostWriters(facts: HoldFacts): readonly Connection[] {
   const { resource, memory, lastFence, nowMs } = facts
   if (resource.role !== 'Secondary' || isDiskless(resource)) return []
   return resource.connections.filter((one) => {
-    // The firewall learns of a loss before the memory does.
-    const { primaryInEpoch = -1, lostAtMs = nowMs } = memory?.get(one.peer) ?? {}
-    const isLost = primaryInEpoch >= lastFence && nowMs - lostAtMs < MAX_HOLD_MS && one.connectionState !== 'Connected'
+    const { primaryInEpoch = -1 } = memory?.get(one.peer) ?? {}
+    const isLost = primaryInEpoch >= lastFence && nowMs - lostAtMsOf(facts, one.peer) < MAX_HOLD_MS && one.connectionState !== 'Connected'
     return isLost && mayHold(facts, one) && endsSince(facts, one.peer, one.peer)?.some(({ isPrimary }) => isPrimary) !== false
   })
 }
@@ -92,9 +101,9 @@ export function afterCut(
 }
 
 /** What a node has reported since that writer was lost. */
-function endsSince({ memory, reportOf, nowMs }: HoldFacts, writer: string, node: string): readonly StorageEntry[] | undefined {
-  const report = reportOf(node)
-  return report && report.receivedAtMs > (memory?.get(writer)?.lostAtMs ?? nowMs) ? report.ends : undefined
+function endsSince(facts: HoldFacts, writer: string, node: string): readonly StorageEntry[] | undefined {
+  const report = facts.reportOf(node)
+  return report && report.receivedAtMs > lostAtMsOf(facts, writer) ? report.ends : undefined
 }
 
 /**
@@ -103,7 +112,7 @@ function endsSince({ memory, reportOf, nowMs }: HoldFacts, writer: string, node:
  * nothing for a writer without data.
  */
 export function waitingWriters(facts: HoldFacts): ReadonlySet<string> {
-  const { resource, memory, hasFirewall, nowMs } = facts
+  const { resource, hasFirewall, nowMs } = facts
   const connected = resource.connections.filter(({ connectionState }) => connectionState === 'Connected')
   // Through any other peer, DRBD would still find the writer out of reach. A failover from a lost resync target needs steady connections.
   const mayPart =
@@ -113,8 +122,7 @@ export function waitingWriters(facts: HoldFacts): ReadonlySet<string> {
     [resource, ...connected].every(isComplete) &&
     connected.every((one) => one.peerRole === 'Secondary' && mayHold(facts, one)) &&
     !resource.connections.some((one) => hasDisk(one, 'Inconsistent'))
-  const isWaiting = (one: Connection): boolean =>
-    isDisklessPeer(one) && nowMs - (memory?.get(one.peer)?.lostAtMs ?? nowMs) < MAX_WRITER_WAIT_MS
+  const isWaiting = (one: Connection): boolean => isDisklessPeer(one) && nowMs - lostAtMsOf(facts, one.peer) < MAX_WRITER_WAIT_MS
   return mayPart ? namesOf(lostWriters(facts).filter(isWaiting)) : NOBODY
 }
 
@@ -214,17 +222,17 @@ const namesOf = (connections: readonly Connection[]): ReadonlySet<string> => new
 export function planHold(
   { name, connections }: Resource,
   held: ReadonlySet<string>,
-  { memory, hasFirewall, nowMs }: Pick<HoldFacts, 'memory' | 'hasFirewall' | 'nowMs'>,
+  facts: HoldTimes & Pick<HoldFacts, 'hasFirewall'>,
 ): Extract<NextStep, { kind: 'run' }> | undefined {
+  const { memory, hasFirewall, nowMs } = facts
   const unclosed = connections.filter(
     ({ peer, connectionState }) => held.has(peer) && connectionState !== 'StandAlone' && connectionState !== 'Disconnecting',
   )
   // The writer waits for the first two.
   const open = unclosed.find(isDisklessPeer) ?? unclosed.find(({ connectionState }) => connectionState === 'Connected') ?? unclosed[0]
   const isJustLost = ({ peer, connectionState }: Connection): boolean => {
-    const { lostAtMs = nowMs, primaryInEpoch } = memory?.get(peer) ?? { lostAtMs: -Infinity }
-    const beganHold = primaryInEpoch !== undefined || peer === open?.peer
-    return beganHold && connectionState !== 'Connected' && nowMs - lostAtMs < HOLD_SETTLE_MS
+    const beganHold = memory?.get(peer)?.primaryInEpoch !== undefined || peer === open?.peer
+    return beganHold && connectionState !== 'Connected' && nowMs - lostAtMsOf(facts, peer) < HOLD_SETTLE_MS
   }
   if (open === undefined || (hasFirewall && connections.some(isJustLost))) return undefined
   const { peer, peerNodeId } = open

@@ -28,7 +28,7 @@ import { leavingNodes } from '../site/reports.ts'
 import { connectionView, holdOf, mayRetry, repairView, type PlanFacts, reportOn, survivorView } from './views.ts'
 
 export function nextStep(facts: PlanFacts, snapshot: KnownDrbd, resource: Resource): NextStep {
-  const { state, saved, stalls, refusals, copies, hasFirewall, nowMs } = facts
+  const { state, saved, stalls, refusals, copies, hasFirewall, firstReadAtMs, nowMs } = facts
   const { membership } = state.durable
   if (state.process.broken) return { kind: 'wait', reason: 'this agent has an internal error and must be restarted' }
   if (!membership || !isReliable(state)) return { kind: 'wait', reason: 'the current membership is not saved yet' }
@@ -53,7 +53,7 @@ export function nextStep(facts: PlanFacts, snapshot: KnownDrbd, resource: Resour
   const mayConnect = (connection: Connection): boolean => mayRetry(facts, membership, resource, connection)
   const repair =
     first ??
-    planHold(resource, holdOf(facts, membership, resource), { memory: saved.memory, hasFirewall, nowMs }) ??
+    planHold(resource, holdOf(facts, membership, resource), { memory: saved.memory, hasFirewall, firstReadAtMs, nowMs }) ??
     // No VM waits for a fenced replica, so its resync may continue.
     (isFenced ? undefined : planConsistentSource(resource, saved.memory, nowMs)) ??
     planReconnect(view, stalls, nowMs) ??

@@ -175,7 +175,7 @@ function isTooEarly(facts: PlanFacts, membership: Membership, resource: Resource
 
 /** @param rule of hold.ts */
 export function holdOf(facts: PlanFacts, membership: Membership, resource: Resource, rule = heldPeers): ReadonlySet<string> {
-  const { state, saved, shown, hasFirewall, nowMs } = facts
+  const { state, saved, shown, hasFirewall, firstReadAtMs, nowMs } = facts
   const isVoter = (node: string): boolean => isVoterIn(membership, node)
   if (isAllConnected(resource) || !isVoter(state.self.node) || isKilling(state)) return NOBODY
   const lastFence = Math.max(...membership.members.map((member) => member.lastFence))
@@ -189,6 +189,7 @@ export function holdOf(facts: PlanFacts, membership: Membership, resource: Resou
     reportOf,
     hasFirewall,
     hasUnsavedMarks: saved.unsavedMarks !== undefined,
+    firstReadAtMs,
     nowMs,
   })
 }

@@ -5,6 +5,8 @@ import { readingOf, remembered } from '../../../../test/support/survivor-views.t
 import { distrust, isConfirmed, isSameMemory, isTrusted, type PeerMemory, type Reading, remember } from './memory.ts'
 import { type Connection, connectionStates, type Resource } from '../model.ts'
 import { parseStatus } from '../adapter/status.ts'
+import { NEW_VOLUME } from './saved-volume.ts'
+import { rebooted, restarted } from '../../../../test/support/drbd-node.ts'
 import { AWAY, type End, volumeWith, WRITER } from '../../../../test/support/repair-readings.ts'
 
 const recorded = (name: string): Resource => {
@@ -205,6 +207,13 @@ test('a peer’s freeze mode is remembered only if it states it, and this node m
 test('a connection that was up before this process began does not count as new', () => {
   const restored = remembered(['b1'], { lostAtMs: undefined, connectedAtMs: undefined })
   expect(remember(restored, readingOf(volumeWith({ b1: {} }), 300)).get('b1')?.connectedAtMs).toBe(-Infinity)
+})
+
+test("a connected peer's role is saved when it changes, and outlives the agent but not the boot", () => {
+  const idle = remember(new Map(), readingOf(volumeWith({ a2: { ...WRITER, peerRole: 'Secondary' } }), 100, { epoch: 3 }))
+  const memory = remember(idle, readingOf(volumeWith({ a2: WRITER }), 200, { epoch: 3 }))
+  const roles = [restarted, rebooted].map((reopen) => reopen({ ...NEW_VOLUME, memory }).memory?.get('a2')?.primaryInEpoch)
+  expect([isSameMemory(idle, memory), roles]).toEqual([false, [3, undefined]])
 })
 
 test('a confirmation outlasts a reconnect only beside one writer that has stayed connected and confirms', () => {

@@ -248,6 +248,7 @@ export const isSameMemory = (a: ReplicaMemory, b: ReplicaMemory): boolean =>
       after.hasPeerFreezeMode === before.hasPeerFreezeMode &&
       after.absentClients?.length === before.absentClients?.length &&
       after.isClient === before.isClient &&
+      after.primaryInEpoch === before.primaryInEpoch &&
       after.lostAtMs === before.lostAtMs
     )
   })

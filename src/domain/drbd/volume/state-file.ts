@@ -172,7 +172,7 @@ function peerAsJson(known: PeerMemory, boot: Boot): object {
     isVouched: isConfirmed(known),
     // JSON has no Infinity: it writes null.
     lostAtMs: lostAtMs === undefined ? undefined : lostAtMs + boot.zeroMs,
-    ...(lostAtMs !== undefined && primaryInEpoch !== undefined && { primaryInEpoch }),
+    primaryInEpoch,
     ...(isClient ? { isClient } : {}),
     ...(hasPeerFreezeMode === true && { hasPeerFreezeMode }),
     ...(absentClients && { absentClients }),

@@ -341,6 +341,11 @@ describe('a lost resync target that could reach a third replica', () => {
     expect(memories.map((memory) => kindOf(memory))).toEqual(['current', 'unknown', 'unknown', 'unknown'])
   })
 
+  test('needs a confirmation if no agent saw the loss of that writer', () => {
+    const unseen = remembered(['b2'], { lostAtMs: -Infinity, primaryInEpoch: 0 })
+    expect(kindOf(new Map([...memoryWith(), ...unseen]))).toBe('unknown')
+  })
+
   test('counts as safe to lose only while it is connected', () => {
     const away = memoryWith('b2')
     const connected = new Map([...away].map(([peer, known]) => [peer, { ...known, lostAtMs: undefined }]))

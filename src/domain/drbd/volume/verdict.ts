@@ -248,8 +248,9 @@ function wasResyncTarget(view: VerdictView, peer: string, { lostAtMs = Infinity 
 
 /** A resync target that was Secondary beside a Primary has written nothing itself. That Primary must pass its own checks. */
 function wasTargetOfAnotherWriter(resource: Resource, memory: ReplicaMemory | undefined, peer: string): boolean {
-  const writers = [...(memory ?? [])].flatMap(([node, { primaryInEpoch }]) => (primaryInEpoch === undefined ? [] : [node]))
-  return isIncompletePeer(connectionTo(resource, peer)) && writers.length > 0 && !writers.includes(peer)
+  // The roles may have changed before a loss that no agent saw.
+  const hadWriter = [...(memory?.values() ?? [])].some((one) => one.primaryInEpoch !== undefined && one.lostAtMs !== -Infinity)
+  return isIncompletePeer(connectionTo(resource, peer)) && hadWriter && memory?.get(peer)?.primaryInEpoch === undefined
 }
 
 /** DRBD keeps showing that state after the connection is lost. */
