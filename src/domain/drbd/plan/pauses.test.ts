@@ -35,6 +35,11 @@ describe('the suspect b1, beside the current a1 and the unproven b2', () => {
     expect([during({ replicationState: 'SyncTarget' }), during({})]).toEqual([undefined, 'resume-sync pvc-1 3 0'])
   })
 
+  test('b1 keeps the pause if a reading shows the copy before its signal does', () => {
+    const begun = volumeWith({ a1: { replicationState: 'SyncTarget' }, b2: PAUSED, a2: WRITER }, { disk: 'Inconsistent' })
+    expect(lineOf(begun, 'full', { paused })).toBeUndefined()
+  })
+
   test("b1 resumes after the copy or when it has no other source, but does not end an operator's pause", () => {
     expect([pause('marks', {}, PAUSED, { paused }), pause('full', AWAY, PAUSED, { paused })]).toEqual(
       Array(2).fill('resume-sync pvc-1 3 0'),

@@ -46,8 +46,9 @@ export function planPause(
   if (state !== 'full' && paused.size + waiting.length === 0) return undefined
   const isResyncing = ({ peer, volumes }: Connection): boolean =>
     !paused.has(peer) && volumes.some(({ replicationState }) => replicationState !== 'Established' && replicationState !== 'Off')
-  // Once the copy has ended, a paused resync would keep the disk Inconsistent.
-  if (state === 'copying' && (!hasDisk(resource, 'Inconsistent') || connections.some(isResyncing))) return undefined
+  // The reading and the signal of a copy come in either order. Once the copy has ended, a paused resync would keep the disk Inconsistent.
+  const isCopyShown = !hasDisk(resource, 'UpToDate') && connections.some(isResyncing)
+  if (state === 'copying' ? isCopyShown || !hasDisk(resource, 'Inconsistent') : state === 'full' && isCopyShown) return undefined
   const hasSource = state === 'full' && connections.some((one) => isConnectedUpToDate(one) && !isUnproven(view, one))
   const unproven = hasSource ? connections.filter((one) => isUnproven(view, one)) : []
   const step = (kind: 'pause-resync' | 'resume-resync', { peer, peerNodeId }: Connection, why: string) =>
