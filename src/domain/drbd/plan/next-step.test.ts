@@ -82,9 +82,7 @@ describe('fenced peers that have returned and killed their workloads', () => {
 
   test('are paused before they connect if another replica has returned first, unless a command has failed', () => {
     const resource = volumeWith({ b1: { ...AWAY, connectionState: 'StandAlone' }, b2: AWAY })
-    const facts = factsWith(['b1', 'b2'], resource)
-    const saved = { ...facts.saved, unlocked: new Set(['b1', 'b2']) }
-    const both = { ...facts, saved, ordered: new Set(['b2']) }
+    const both = { ...factsWith(['b1', 'b2'], resource), ordered: new Set(['b2']) }
     const stepOf = (change) => planned({ ...both, ...change }, resource, 'b1', 'b2').split(' ')[0]
     expect([{}, { ordered: new Set() }, { hasFailed: true }].map(stepOf)).toEqual(['pause-sync', 'connect', 'connect'])
   })

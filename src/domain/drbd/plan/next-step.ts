@@ -1,4 +1,5 @@
 /** Chooses the next step for one DRBD resource on this node. Pure. */
+import type { NodeId } from '../../../consensus/protocol/ids.ts'
 import { fencedNodes, type Membership } from '../../../consensus/protocol/membership.ts'
 import { isReliable } from '../../../consensus/protocol/running.ts'
 import { isFree, type NextStep } from '../commands.ts'
@@ -44,8 +45,9 @@ export function nextStep(facts: PlanFacts, snapshot: KnownDrbd, resource: Resour
   const view = repairView(facts, membership, resource)
   const reads = planReads(view, step.kind === 'run' && step.command.kind === 'resume-io')
   const admitted = step.kind === 'run' && step.command.kind === 'connect' ? step.command.peer : undefined
-  const returning =
-    saved.unlocked.size === 0 ? saved.unlocked : new Set([...saved.unlocked].filter((peer) => peer === admitted || facts.ordered.has(peer)))
+  const isReturning = (peer: string): boolean =>
+    (peer === admitted || facts.ordered.has(peer)) && (saved.unlocked.has(peer) || state.epoch.fences.has(peer as NodeId))
+  const returning = saved.touched.size === 0 ? saved.touched : new Set([...saved.touched].filter(isReturning))
   const pause = planPause(view, copies && saved.suspicion?.kind, returning)
   const first = reads ?? (admitted === undefined || facts.hasFailed ? undefined : pause)
   // Only the cut of a fenced peer and a demotion are more urgent.
