@@ -252,6 +252,14 @@ test.each([
   expect(isRemovedFrom(nodeId('a2'), [storageEntry(peer, { verdict })])).toBe(isRemoved)
 })
 
+test('a removed peer is reported after its un-fence only if this replica has taken over from it', () => {
+  const removedWith = (basis: 'connected' | number) => {
+    const saved = { ...cut, verdict: { kind: 'current', epoch: 1, bases: new Map([['b1', basis]]) } } as const
+    return isRemovedFrom(nodeId('b1'), entriesOf({ ...replica(), connections: [] }, { ...first, format: 6 }, saved))
+  }
+  expect([removedWith(1), removedWith('connected')]).toEqual([true, false])
+})
+
 test('a fenced peer that this node never had a connection to counts as cut only if this node is diskless', () => {
   const isCut = (isClient: boolean) => {
     const volumes = replica().volumes.map((one) => ({ ...one, isClient }))

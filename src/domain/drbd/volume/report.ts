@@ -89,8 +89,9 @@ export function ownEntries(replica: OwnReplica, isCurrent: boolean, snapshot: Kn
   const isMissed = (lost: Connection): boolean =>
     !hasDisk(lost, 'Inconsistent') ||
     connections.some((one) => roomOf(one) === roomOf(lost) && isConnectedUpToDate(one) && isFreezing(shown, one))
-  // A peer stays lost when LINSTOR deletes its connection.
-  const removed = [...(memory?.keys() ?? [])].filter((peer) => isLost(peer) && !connections.some((one) => one.peer === peer))
+  // A peer stays lost when LINSTOR deletes its connection. If it is un-fenced first, each agent would wait for the other's replica.
+  const wasLost = (peer: string): boolean => isLost(peer) || (!isCurrent && typeof saved.verdict?.bases.get(peer) === 'number')
+  const removed = [...(memory?.keys() ?? [])].filter((peer) => wasLost(peer) && !connections.some((one) => one.peer === peer))
   // After a boot, LINSTOR attaches the disk only just before it connects.
   const isComingUp = (memory?.size ?? 0) > removed.length && connections.every(({ isBeingSetUp }) => isBeingSetUp)
   const peers = [...connections.map(({ peer }) => peer), ...removed]
