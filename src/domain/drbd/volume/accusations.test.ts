@@ -80,32 +80,26 @@ describe('a peer is accused', () => {
     expect([after({}), after({ resyncs: 1 })]).toEqual(['full', undefined])
   })
 
-  test('but not by a fenced node, if it is a current survivor and no surviving writer used this replica', () => {
-    const returned = (isOwnUpToDate: boolean, fenced = ['a1', 'a2']) =>
-      need(
-        healthy,
-        { previous: withB1({ ...AWAY, outOfSyncKib: 4 }), isFenced: (node) => fenced.includes(node), said: { b1: { isOwnUpToDate } } },
-        { awaitingResync: new Set(['b1']) },
-      )
-    expect([returned(true), returned(false), returned(true, ['a1'])]).toEqual([undefined, 'full', 'full'])
-  })
-
-  test('also by a fenced node whose last writer is away and not fenced', () => {
-    const writer = { ...WRITER, ...AWAY }
-    const change = { previous: withB1({ ...AWAY, outOfSyncKib: 4 }, {}, writer), isFenced: (node) => node === 'a1', said }
-    const returned = (last) =>
-      need(withB1({}, {}, writer), { ...change, wasPrimary: (node) => node === last }, { awaitingResync: new Set(['b1']) })
-    expect([returned('a2'), returned('')]).toEqual(['full', undefined])
-  })
-
-  test('nor for marks that appeared when this node and the writer were fenced, unless this node is un-fenced first', () => {
-    const away = withB1({ ...AWAY, outOfSyncKib: 4 }, {}, { ...WRITER, peerRole: 'Secondary' })
-    const needIf = (fenced, fencedAtReturn = fenced) => {
-      const awaited = next(away, { previous: withB1(AWAY), isFenced: (node) => fenced.includes(node) })
-      return need(healthy, { previous: away, isFenced: (node) => fencedAtReturn.includes(node) }, awaited)
+  describe('by a fenced node', () => {
+    const closed = { ...WRITER, peerRole: 'Secondary' } as const
+    const away = withB1({ ...AWAY, outOfSyncKib: 4 }, {}, closed)
+    const needIf = (fenced: readonly string[], before = {}) => {
+      const isFenced = (node: string) => fenced.includes(node)
+      return need(healthy, { previous: away, isFenced, said }, next(away, { previous: withB1(AWAY), isFenced, ...before }))
     }
-    expect([needIf(['a1', 'a2']), needIf(['a1', 'a2'], [])]).toEqual([undefined, 'full'])
-    expect([needIf(['a1']), needIf(['a2']), needIf(['a1', 'a2', 'b1'])]).toEqual(['full', 'full', 'full'])
+
+    test('not for the marks of a fenced writer, unless the peer is fenced too', () => {
+      expect([['a1', 'a2'], ['a1'], ['a2'], ['a1', 'a2', 'b1']].map((fenced) => needIf(fenced))).toEqual([
+        undefined,
+        'full',
+        'full',
+        'full',
+      ])
+    })
+
+    test('for writes that the peer missed before that fence, although it calls itself current', () => {
+      expect(needIf(['a1', 'a2'], { isFenced: () => false })).toBe('full')
+    })
   })
 
   test('in full if a new agent found it Outdated beside marks, and it became UpToDate without a resync', () => {

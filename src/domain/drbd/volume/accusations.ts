@@ -15,7 +15,7 @@
  *
  * A disturbance turns `marks` into a full copy, as it does for a suspicion.
  */
-import { isCurrentReplica, type Need } from '../../../consensus/wire/storage-report.ts'
+import type { Need } from '../../../consensus/wire/storage-report.ts'
 import {
   type Connection,
   connectionTo,
@@ -50,8 +50,6 @@ export interface Accusations {
   readonly accused?: ReadonlyMap<string, Accusation> | undefined
   /** Peers that have missed writes while they were away or Outdated, so that a resync must follow their return. */
   readonly awaitingResync?: ReadonlySet<string> | undefined
-  /** Those among them that missed only what `isGivenUpFor` allows. Not saved. */
-  readonly excused?: ReadonlySet<string> | undefined
 }
 
 export interface AccusationReading extends RepairReading {
@@ -80,7 +78,6 @@ export function nextAccusations(before: Accusations, reading: AccusationReading)
   const { resource, nowMs, isRemembered } = reading
   const accused = new Map([...(before.accused ?? [])].filter(([peer]) => !connectionTo(resource, peer) && isRemembered(peer)))
   const awaitingResync = new Set([...(before.awaitingResync ?? [])].filter((peer) => !connectionTo(resource, peer) && isRemembered(peer)))
-  const excused = new Set<string>()
   for (const connection of resource.connections) {
     if (isDisklessPeer(connection)) continue
     const { peer } = connection
@@ -88,23 +85,17 @@ export function nextAccusations(before: Accusations, reading: AccusationReading)
       before.awaitingResync?.has(peer) === true && !isResynced(connection, reading) && !isNew(connection.signals?.resyncedFrom, reading)
     // A short resync would look like none.
     const isUndecided = resource.isAheadOfEvents === true
-    if (
-      wasAwaited
-        ? isUndecided || !isConnectedUpToDate(connection)
-        : missesWrites(connection, reading) || isWrittenAround(resource, connection)
-    )
-      awaitingResync.add(peer)
-    const wasExcused = before.excused?.has(peer) === true && reading.isFenced(reading.self)
-    if (awaitingResync.has(peer) && (wasExcused || !wasAwaited) && isGivenUpFor(peer, reading)) excused.add(peer)
+    const isBehind = (missesWrites(connection, reading) || isWrittenAround(resource, connection)) && !isGivenUpFor(peer, reading)
+    if (wasAwaited ? isUndecided || !isConnectedUpToDate(connection) : isBehind) awaitingResync.add(peer)
     const known = before.accused?.get(peer)
-    const seen = isDiskless(resource) ? undefined : sighting(connection, wasAwaited && !isUndecided && !wasExcused, reading)
+    const seen = isDiskless(resource) ? undefined : sighting(connection, wasAwaited && !isUndecided, reading)
     const found = seen && known?.need !== 'full' ? { ...seen, signal: known?.signal ?? seen.signal, atMs: nowMs } : known
     if (found === undefined) continue
     const accusation = found.need === 'marks' && isDisturbedAfter(found.signal, reading) ? { ...found, need: 'full' as const } : found
     if (!isHandedOver(accusation, connection, reading))
       accused.set(peer, isRelayed(peer, reading) ? { ...accusation, isRelayed: true } : accusation)
   }
-  return { accused: unlessEmpty(accused), awaitingResync: unlessEmpty(awaitingResync), excused: unlessEmpty(excused) }
+  return { accused: unlessEmpty(accused), awaitingResync: unlessEmpty(awaitingResync) }
 }
 
 const unlessEmpty = <T extends { readonly size: number }>(items: T): T | undefined => (items.size > 0 ? items : undefined)
@@ -182,10 +173,7 @@ function sighting(connection: Connection, wasAwaited: boolean, reading: Accusati
   const isAccusedByClient = resource.connections.some((one) => isDisklessPeer(one) && accusationIn(endTo(reportOf(one.peer), peer)))
   const adopted = reportOf(peer)?.ends[0]?.repair?.suspicion
   const isAdopted = adopted !== undefined
-  // A fenced node has also marked the writes that were in flight, and that a current survivor need not have.
-  // That does not hold for the writes of a surviving writer.
-  const isSurvivor = isGivenUpFor(peer, reading) && reportOf(peer)?.ends.some(isCurrentReplica) === true
-  if ((wasAwaited && isLeftAlone && !isSurvivor) || (isAccusedByClient && !isAdopted)) return { need: 'full', signal }
+  if ((wasAwaited && isLeftAlone) || (isAccusedByClient && !isAdopted)) return { need: 'full', signal }
   const isCopiedTo = isResynced(connection, reading) && isSyncedFromHere(connection) && markedKib(connection) > 0
   if (reading.isSuspect && isCopiedTo && adopted !== 'full') return { need: 'full', signal }
   if (rise !== undefined) return { need: 'marks', signal: rise }
