@@ -1,11 +1,11 @@
 /** Failures of the torture test that the agents do not prevent (docs/limits.md). The model must fail on them too. */
 import { expect, test } from 'vitest'
 import { bindPod } from '../../src/testbed/sim/world/api.ts'
-import { hasGap, isReadByWriter } from '../../src/testbed/sim/world/mesh.ts'
+import { closeMesh, hasGap, isReadByWriter, type Mesh, openMesh } from '../../src/testbed/sim/world/mesh.ts'
 import { Site, type SitePlan } from '../bench/site-life/site.ts'
 
 const HOUR_MS = 3_600_000
-const B1 = 2
+const [A2, B1] = [1, 2]
 
 async function siteOf(change: Partial<SitePlan> = {}): Promise<Site> {
   const volumes = Array.from({ length: 6 }, () => ({ home: 'a2', replicas: ['a1', 'b1'] }))
@@ -88,4 +88,29 @@ test('replicas differ in a write that was never acknowledged after a blackout du
   const differing = site.world.volumes.filter(({ sides }) => sides.some(({ unsharedWrite }) => unsharedWrite === 'unmarked'))
   expect([differing.length, site.suspects]).toEqual([6, []])
   expect(site.harm([])).toMatchObject({ violations: [], down: 0 })
+})
+
+test('a disk that is replaced while its VM is frozen lacks a write, without a suspicion', async () => {
+  const site = await siteOf({ volumes: [{ home: 'a2', replicas: ['a1', 'b1', 'b2'] }] })
+  await cutStorage(site, 'a2', 'b2', 3_000)
+  for (const how of ['disk-fails', 'disk-replaced'] as const) site.apply({ kind: 'storage', target: 'b1', how })
+  site.apply({ kind: 'heal' })
+  await site.wait(120_000)
+  expect([staleReaders(site), site.suspects]).toEqual([['vm0'], []])
+})
+
+test('a VM stays frozen after a short cut until its migration to a node with a replica ends', async () => {
+  const site = await siteOf({ volumes: [{ home: 'a1', replicas: ['a2', 'b1'] }] })
+  const [volume] = site.world.volumes as [Mesh]
+  // A simulated migration does not wait for a frozen source, so this test opens the target itself.
+  volume.isMigrating = true
+  await site.wait(2_000)
+  openMesh(volume, A2)
+  await cutStorage(site, 'a', 'b', 3_000)
+  site.apply({ kind: 'heal' })
+  await site.wait(60_000)
+  const during = site.writers
+  closeMesh(volume, A2)
+  await site.wait(20_000)
+  expect([during, site.writers]).toEqual([[undefined], ['a1']])
 })

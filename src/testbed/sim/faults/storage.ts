@@ -14,6 +14,7 @@ import {
   loseNetwork,
   loseRace,
   removeSide,
+  replaceDisk,
   runMeshCommand,
 } from '../world/mesh-changes.ts'
 import { linkedPeers, type Mesh, type MeshSide, meshSideOn } from '../world/mesh.ts'
@@ -45,7 +46,7 @@ function changeMesh(world: World, mesh: Mesh, index: number, how: Exclude<FaultO
     case 'last-disk-fails':
       return failDisk(mesh, index)
     case 'disk-replaced':
-      if (side.disk === 'Diskless') copyAnew(mesh, index, world.timeline.nowMs + FIRST_RESYNC_MS)
+      if (side.disk === 'Diskless') replaceDisk(mesh, side, world.timeline.nowMs + FIRST_RESYNC_MS)
       return
     case 'delete': {
       const isSpare = (peer: MeshSide): boolean => world.nodes[peer.node]?.room === node.room && hasAllWrites(mesh, peer)

@@ -212,6 +212,7 @@ export function failDisk(mesh: Mesh, node: number): void {
   if (side?.part !== 'replica') return
   side.disk = 'Diskless'
   side.head = undefined
+  side.hasPendingWrite = linkedPeers(mesh, side).some(({ isHanging }) => isHanging)
 }
 
 /** A full resync, after a disk replacement or `drbdsetup invalidate`. */
@@ -225,6 +226,12 @@ export function copyAnew(mesh: Mesh, node: number, untilMs: number): void {
   side.isCutShort = false
   side.isCopyDue = true
   becomeTarget(mesh, side, untilMs)
+}
+
+/** Seen on DRBD 9.3.3: the late acknowledgement of a write that reached the old disk clears its mark on the new one, so the copy omits it. */
+export function replaceDisk(mesh: Mesh, side: MeshSide, untilMs: number): void {
+  copyAnew(mesh, side.node, untilMs)
+  side.isCutShort = mesh.hasReconnectRaces === true && side.hasPendingWrite === true
 }
 
 function becomeTarget(mesh: Mesh, side: MeshSide, untilMs: number): void {

@@ -149,6 +149,7 @@ export function loseEnd(mesh: Mesh, side: MeshSide, end: MeshEnd, events: Pick<M
 
 /** Two replicas of one generation clear their marks when one of them loses the writer. */
 function loseWriter(mesh: Mesh, side: MeshSide): void {
+  side.hasPendingWrite = false
   if (side.unsharedWrite === 'marked') for (const end of absentReplicas(mesh, side)) end.marks ||= 1
   const isSource = side.disk === 'UpToDate' && !side.isPrimary
   for (const end of side.ends) end.owesReconciliation = isSource && end.connection === 'Connected' && end.isPeerIncomplete
@@ -173,7 +174,7 @@ function meet(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): void {
   const atA = endTo(a, b.node)
   const atB = endTo(b, a.node)
   if (atA?.connection !== 'Connecting' || atB?.connection !== 'Connecting' || !events.passes(a.node, b.node)) return
-  if (atA.isBlocked || atB.isBlocked || !events.isConnectDue()) return
+  if (atA.isBlocked || atB.isBlocked || !events.isConnectDue() || isDeclined(mesh, a, b) || isDeclined(mesh, b, a)) return
   if (allowsTwoPrimaries(mesh, a) !== allowsTwoPrimaries(mesh, b) || refuses(a, b) || refuses(b, a)) {
     for (const end of [atA, atB]) end.connection = 'StandAlone'
     mesh.changes += 1
@@ -254,6 +255,13 @@ const failsToCommit = (mesh: Mesh, side: MeshSide, replica: MeshSide): boolean =
   side.disk === 'UpToDate' &&
   !replica.isPrimary &&
   linkedPeers(mesh, replica).some((other) => other.isPrimary && !linkedPeers(mesh, side).includes(other))
+
+/** Seen on DRBD 9.3.3: the lower node ID begins a handshake. If that node is Primary, a second Primary with a disk declines it. */
+const isDeclined = (mesh: Mesh, side: MeshSide, peer: MeshSide): boolean =>
+  mesh.hasReconnectRaces === true &&
+  side.isPrimary &&
+  side.node < peer.node &&
+  linkedPeers(mesh, side).some(({ isPrimary, disk }) => isPrimary && disk !== 'Diskless')
 
 const isIncomplete = ({ disk }: MeshSide): boolean => disk === 'Inconsistent' || disk === 'Diskless'
 

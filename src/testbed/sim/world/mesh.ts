@@ -104,6 +104,8 @@ export interface MeshSide {
   isRepaired?: boolean
   /** Since when its agent has called it current although it lacks a write. */
   staleVerdictSinceMs?: number | undefined
+  /** A write that hung had reached its disk before that failed. It waits for the acknowledgement until the writer writes or is lost. */
+  hasPendingWrite?: boolean
   /** Its resync will end without some blocks, which nothing marks. */
   isCutShort?: boolean
   /** Its next resync copies every block. */
@@ -461,7 +463,7 @@ export function writeToMesh(mesh: Mesh, node: number, { passes, isLostFor, nowMs
   if (mirrors.length === 0 && side.disk !== 'UpToDate') mirrors = skipped.filter((one) => one.missesNextWrite === true).slice(0, 1)
   skipped = skipped.filter((one) => !mirrors.includes(one))
   for (const one of skipped) if (one.missesNextWrite === true) one.missedAtMs ??= nowMs
-  for (const one of mesh.sides) one.missesNextWrite = false
+  for (const one of mesh.sides) one.missesNextWrite = one.hasPendingWrite = false
   const absent = side.ends.filter(({ connection, peer }) => connection !== 'Connected' && side.mirrors?.includes(peer))
   if (side.newGeneration === 'cancelled' && absent.length > 0) side.leftOut ??= absent.map(({ peer }) => peer)
   if (side.leftOut !== undefined && mirrors.length > 0) {
