@@ -252,12 +252,13 @@ test.each([
   expect(isRemovedFrom(nodeId('a2'), [storageEntry(peer, { verdict })])).toBe(isRemoved)
 })
 
-test('a removed peer is reported after its un-fence only if this replica has taken over from it', () => {
-  const removedWith = (basis: 'connected' | number) => {
+test('a removed peer is reported after its un-fence only if it votes, and this attached replica has taken over from it', () => {
+  const isRemoved = (basis: 'connected' | number, membership = first, disk: DiskState = 'UpToDate') => {
     const saved = { ...cut, verdict: { kind: 'current', epoch: 1, bases: new Map([['b1', basis]]) } } as const
-    return isRemovedFrom(nodeId('b1'), entriesOf({ ...replica(), connections: [] }, { ...first, format: 6 }, saved))
+    return isRemovedFrom(nodeId('b1'), entriesOf(volumeWith({}, { disk }), { ...membership, format: 6 }, saved))
   }
-  expect([removedWith(1), removedWith('connected')]).toEqual([true, false])
+  const others = [isRemoved('connected'), isRemoved(1, unfencing(fenced, 'b1')), isRemoved(1, first, 'Attaching')]
+  expect([isRemoved(1), others]).toEqual([true, [false, false, false]])
 })
 
 test('a fenced peer that this node never had a connection to counts as cut only if this node is diskless', () => {

@@ -8,6 +8,7 @@ import { isFreezing, staysFrozen } from './freeze-mode.ts'
 import {
   type Connection,
   hasDisk,
+  isComplete,
   isConnectedUpToDate,
   markedKib,
   isDetached,
@@ -89,9 +90,10 @@ export function ownEntries(replica: OwnReplica, isCurrent: boolean, snapshot: Kn
   const isMissed = (lost: Connection): boolean =>
     !hasDisk(lost, 'Inconsistent') ||
     connections.some((one) => roomOf(one) === roomOf(lost) && isConnectedUpToDate(one) && isFreezing(shown, one))
-  // A peer stays lost when LINSTOR deletes its connection. If it is un-fenced first, each agent would wait for the other's replica.
-  const wasLost = (peer: string): boolean => isLost(peer) || (!isCurrent && typeof saved.verdict?.bases.get(peer) === 'number')
-  const removed = [...(memory?.keys() ?? [])].filter((peer) => wasLost(peer) && !connections.some((one) => one.peer === peer))
+  // A peer stays lost when LINSTOR deletes its connection.
+  const removed = [...(memory?.keys() ?? [])].filter(
+    (peer) => !connections.some((one) => one.peer === peer) && (isLost(peer) || (!isCurrent && isAwaitedInVain(replica, membership, peer))),
+  )
   // After a boot, LINSTOR attaches the disk only just before it connects.
   const isComingUp = (memory?.size ?? 0) > removed.length && connections.every(({ isBeingSetUp }) => isBeingSetUp)
   const peers = [...connections.map(({ peer }) => peer), ...removed]
@@ -130,6 +132,13 @@ export function ownEntries(replica: OwnReplica, isCurrent: boolean, snapshot: Kn
     }
   })
 }
+
+/**
+ * For a peer without a connection. If it was removed during its fence and returned first, it waits for its replica to come up, and this
+ * replica waits for that one. LINSTOR creates all connections before it attaches a disk.
+ */
+const isAwaitedInVain = ({ resource, saved }: OwnReplica, membership: Membership, peer: string): boolean =>
+  isComplete(resource) && typeof saved.verdict?.bases.get(peer) === 'number' && memberOf(membership, peer as NodeId)?.standing === 'voting'
 
 /**
  * Whether the peer lacks writes. An agent of 0.3.0 then overwrites its replica from this one, so a suspect never says so. DRBD resyncs only
