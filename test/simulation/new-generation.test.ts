@@ -43,6 +43,24 @@ test('a fenced replica stays out while it is connected to a frozen writer', asyn
   expect(site.world.volumes.map((volume) => meshSideOn(volume, 0)?.disk)).toEqual(Array.from({ length: 4 }, () => 'UpToDate'))
 })
 
+test('a replica that learns of its fence after the writer does not accuse the survivor', async () => {
+  const volumes = Array.from({ length: 12 }, () => ({ home: 'b2', replicas: ['a1', 'b1'] }))
+  const site = new Site({ seed: 1, nodesOfRooms: [2, 2], hasReconnectRaces: true, volumes })
+  await site.wait(17_000)
+  // A suspended survivor starts no new data generation.
+  site.apply({ kind: 'storage', target: 'a1', how: 'snapshot', forMs: 35_000 })
+  site.apply({ kind: 'cut', from: 'a', to: 'api', isOneWay: false })
+  for (const to of ['api', 'a', 'witness']) site.apply({ kind: 'cut', from: 'b', to, isOneWay: false })
+  await site.wait(15_000)
+  site.apply({ kind: 'overrun', target: 'b1', forMs: 3_000 })
+  site.apply({ kind: 'heal', between: ['b2', 'a'] })
+  await site.wait(3_000)
+  const before = unsharedWrites(site)
+  for (const to of ['a', 'witness']) site.apply({ kind: 'heal', between: ['b', to] })
+  await site.wait(40_000)
+  expect([before > 0, unsharedWrites(site), site.suspects]).toEqual([true, 0, []])
+})
+
 test('a fenced replica stays out until the surviving writer is thawed', async () => {
   const volumes = [{ home: 'a2', replicas: ['a1', 'b1'] }]
   const site = new Site({ seed: 1, nodesOfRooms: [2, 2], hasReconnectRaces: true, volumes })

@@ -74,7 +74,6 @@ export function repairReading(
     isTakenOver: () => false,
     isChosenOver: () => false,
     isRemembered: () => true,
-    wasPrimary: () => false,
     isDiffering: false,
     incarnationOf: () => 'first',
     nowMs,

@@ -21,7 +21,7 @@ import type { Volumes } from './volumes.ts'
 
 export type RepairFacts = Omit<
   AccusationReading,
-  'resource' | 'previous' | 'isSuspect' | 'isChosenOver' | 'isRemembered' | 'wasPrimary' | 'isDiffering'
+  'resource' | 'previous' | 'isSuspect' | 'isChosenOver' | 'isRemembered' | 'isDiffering'
 > & {
   /** Whether an operator has accepted this replica for the present fence of that peer. */
   readonly isApprovedOver: (peer: string) => boolean
@@ -60,7 +60,6 @@ export function reviewRepair(volume: UpVolume, volumes: Volumes, facts: RepairFa
     isChosenOver: (peer: string) =>
       overruled.includes(peer) || (known?.get(peer)?.isChosen === true && endTo(reportOf(peer), self)?.repair?.isChosen !== true),
     isRemembered: (peer: string) => saved.memory?.has(peer) === true,
-    wasPrimary: (peer: string) => saved.memory?.get(peer)?.primaryInEpoch !== undefined,
     isDiffering: saved.differing !== undefined,
   }
   const { mirrors, leftOut } = nextMirrors(saved.mirrors, reading, lastWriting)

@@ -80,26 +80,12 @@ describe('a peer is accused', () => {
     expect([after({}), after({ resyncs: 1 })]).toEqual(['full', undefined])
   })
 
-  describe('by a fenced node', () => {
-    const closed = { ...WRITER, peerRole: 'Secondary' } as const
-    const away = withB1({ ...AWAY, outOfSyncKib: 4 }, {}, closed)
-    const needIf = (fenced: readonly string[], before = {}) => {
-      const isFenced = (node: string) => fenced.includes(node)
-      return need(healthy, { previous: away, isFenced, said }, next(away, { previous: withB1(AWAY), isFenced, ...before }))
+  test('not for marks that appear with the demotion of the writer, but for earlier ones even if this node is fenced', () => {
+    const needIf = (a2: End) => {
+      const away = withB1({ ...AWAY, outOfSyncKib: 4 }, {}, a2)
+      return need(healthy, { previous: away, isFenced: (node) => node !== 'b1', said }, next(away, { previous: withB1(AWAY) }))
     }
-
-    test('not for the marks of a fenced writer, unless the peer is fenced too', () => {
-      expect([['a1', 'a2'], ['a1'], ['a2'], ['a1', 'a2', 'b1']].map((fenced) => needIf(fenced))).toEqual([
-        undefined,
-        'full',
-        'full',
-        'full',
-      ])
-    })
-
-    test('for writes that the peer missed before that fence, although it calls itself current', () => {
-      expect(needIf(['a1', 'a2'], { isFenced: () => false })).toBe('full')
-    })
+    expect([needIf({ ...WRITER, peerRole: 'Secondary' }), needIf(WRITER)]).toEqual([undefined, 'full'])
   })
 
   test('in full if a new agent found it Outdated beside marks, and it became UpToDate without a resync', () => {

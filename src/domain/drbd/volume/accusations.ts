@@ -57,8 +57,6 @@ export interface AccusationReading extends RepairReading {
   readonly isSuspect: boolean
   /** The peer has, or may still have, a replica of the volume. */
   readonly isRemembered: (peer: string) => boolean
-  /** The peer was Primary when it was last connected. */
-  readonly wasPrimary: (peer: string) => boolean
   /** Identifies the state directory of a member. */
   readonly incarnationOf: (peer: string) => string | undefined
 }
@@ -85,7 +83,7 @@ export function nextAccusations(before: Accusations, reading: AccusationReading)
       before.awaitingResync?.has(peer) === true && !isResynced(connection, reading) && !isNew(connection.signals?.resyncedFrom, reading)
     // A short resync would look like none.
     const isUndecided = resource.isAheadOfEvents === true
-    const isBehind = (missesWrites(connection, reading) || isWrittenAround(resource, connection)) && !isGivenUpFor(peer, reading)
+    const isBehind = missesWrites(connection, reading) || isWrittenAround(resource, connection)
     if (wasAwaited ? isUndecided || !isConnectedUpToDate(connection) : isBehind) awaitingResync.add(peer)
     const known = before.accused?.get(peer)
     const seen = isDiskless(resource) ? undefined : sighting(connection, wasAwaited && !isUndecided, reading)
@@ -226,19 +224,17 @@ function hasGainedMarks(connection: Connection, reading: RepairReading, isAway =
 
 const isVerifying = ({ volumes }: Connection): boolean => volumes.some(({ replicationState }) => replicationState.startsWith('Verify'))
 
-/** A frozen Primary marks its own hanging writes, and sends them again. So its marks count only after a takeover. */
-const missesWrites = (connection: Connection, reading: AccusationReading): boolean =>
-  (connection.connectionState !== 'Connected' || isSkippedPeer(connection)) &&
-  (reading.isTakenOver(connection.peer) || hasWriterWithoutDisk(reading)) &&
+/**
+ * Until the takeover, a mark for an absent peer counts only beside a diskless writer that is still Primary. A frozen Primary with a disk
+ * marks its own hanging writes, and sends them again. A forced demotion marks writes that the survivors need not have.
+ */
+const missesWrites = (connection: Connection, reading: RepairReading): boolean =>
+  (connection.connectionState === 'Connected'
+    ? isSkippedPeer(connection) && (reading.isTakenOver(connection.peer) || hasWriterWithoutDisk(reading))
+    : reading.isTakenOver(connection.peer) || reading.resource.connections.some(isWriterWithoutDisk)) &&
   !hasDisk(connection, 'Inconsistent') &&
   // A new process has not seen the marks grow.
   (hasGainedMarks(connection, reading, true) || (reading.previous === undefined && isSkippedPeer(connection) && markedKib(connection) > 0))
-
-/** The forced demotion of a fenced writer marks its hanging writes. A survivor does not need them, so this replica is repaired instead. */
-const isGivenUpFor = (peer: string, { previous, self, isFenced, wasPrimary }: AccusationReading): boolean =>
-  isFenced(self) &&
-  !isFenced(peer) &&
-  previous?.connections.every((end) => isFenced(end.peer) || (end.peerRole !== 'Primary' && !wasPrimary(end.peer))) === true
 
 /** A Primary that waits to send its bitmap only marks its writes. If that hangs, a reconnect can erase the marks. */
 const isWrittenAround = ({ role }: Resource, connection: Connection): boolean =>
