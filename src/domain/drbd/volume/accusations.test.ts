@@ -88,6 +88,12 @@ describe('a peer is accused', () => {
     expect([needIf({ ...WRITER, peerRole: 'Secondary' }), needIf(WRITER)]).toEqual([undefined, 'full'])
   })
 
+  test('nor for marks that appear with the demotion of one of two Primaries', () => {
+    const previous = withB1(AWAY, { role: 'Primary' })
+    const after = (role: 'Primary' | 'Secondary') => next(withB1({ ...AWAY, outOfSyncKib: 4 }, { role }), { previous }).awaitingResync
+    expect([after('Secondary'), after('Primary')]).toEqual([undefined, new Set(['b1'])])
+  })
+
   test('in full if a new agent found it Outdated beside marks, and it became UpToDate without a resync', () => {
     const outdated = withB1({ peerDiskState: 'Outdated', outOfSyncKib: 4 })
     const after = (previous: Resource | undefined) => need(healthy, { previous: outdated }, next(outdated, { previous }))
