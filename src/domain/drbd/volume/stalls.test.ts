@@ -29,6 +29,17 @@ test('a peer that shows as resyncing from a third replica is stuck if its own ag
   expect([{ b1: {} }, { b1: { repair: { isIncomplete: true } } }, {}].map(kindIf)).toEqual(['stuck', undefined, undefined])
 })
 
+test('a resync is no progress while its target does not reach the writer', () => {
+  const idle = withB1({ peerDiskState: 'Inconsistent' })
+  const running = withB1({ peerDiskState: 'Inconsistent', replicationState: 'SyncSource' })
+  const hasAlarm = (isConnected: boolean) => {
+    const said = { b1: { peer: 'a2', isConnected } }
+    const resynced = nextStalls(after([idle, 0], [withB1(AWAY), 10_000]), repairReading('a1', running, { said, nowMs: 11_000 }))
+    return isStuckForGood(nextStalls(resynced, repairReading('a1', idle, { said, nowMs: 12_000 })).get('b1'), 22_000)
+  }
+  expect([hasAlarm(true), hasAlarm(false)]).toEqual([false, true])
+})
+
 test('a Primary reconnects after ten seconds if only its peer is connected', () => {
   const frozen = withB1(AWAY, { role: 'Primary', isFrozen: true })
   const beside = (isConnected: boolean) => nextStalls(new Map(), repairReading('a1', frozen, { said: { b1: { isConnected } } }))

@@ -28,6 +28,10 @@ type StallReading = Pick<RepairReading, 'resource' | 'self' | 'reportOf' | 'isFe
 const isHalfOpen = ({ peer, connectionState }: Connection, { self, reportOf }: StallReading): boolean =>
   connectionState === 'Connecting' && endTo(reportOf(peer), self)?.isConnected === true
 
+/** Each reconnect of such a peer begins a short resync, which leaves it incomplete. */
+const lacksWriter = ({ peer }: Connection, { resource, reportOf }: StallReading): boolean =>
+  resource.connections.some((one) => one.peerRole === 'Primary' && endTo(reportOf(peer), one.peer)?.isConnected === false)
+
 function isStuck({ resource, isFenced, reportOf }: StallReading, connection: Connection, resync: ResyncProgress | undefined): boolean {
   if (connection.connectionState !== 'Connected' || isDisklessPeer(connection)) return false
   if (isIn(connection, 'WFBitMapT', 'WFBitMapS')) return true
@@ -58,7 +62,8 @@ export function nextStalls(before: Stalls, reading: StallReading, resync?: Resyn
     const known = before.get(connection.peer)
     const isInSync = hasDisk(resource, 'UpToDate') && isConnectedUpToDate(connection)
     const isMarked = isInSync && isIn(connection, 'Established') && markedKib(connection) > 0
-    const hasProgress = isInSync || isIn(connection, 'SyncSource', 'SyncTarget', 'PausedSyncS', 'PausedSyncT')
+    const isResyncing = isIn(connection, 'SyncSource', 'SyncTarget', 'PausedSyncS', 'PausedSyncT')
+    const hasProgress = isInSync || (isResyncing && !lacksWriter(connection, reading))
     const wasStuck = known?.kind === 'half-open' ? known.waitedMs > 0 : known !== undefined && known.kind !== 'marked'
     const hasBothDisks = ![resource, connection].some((end) => hasDisk(end, 'Diskless'))
     const isRetrying =
