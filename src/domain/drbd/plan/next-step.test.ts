@@ -52,6 +52,13 @@ test('a writer that lost its tie-breaker is thawed only after the replica has ou
   expect(planned(planFactsOf(first, kept), frozen)).toBe('wait')
 })
 
+test('a writer is not thawed if an event shows the loss of its replica before a reading does', () => {
+  const facts = { ...planFactsOf(first, keptAfter(writer, frozen)), nowMs: 10_000 }
+  const kindAfter = (atMs: number) =>
+    nextStep(facts, { ...snapshotOf(frozen), readAtMs: 9_900, cutAtMs: new Map([['b1', atMs]]) }, frozen).kind
+  expect([kindAfter(9_950), kindAfter(9_900 - CUT_SPREAD_MS)]).toEqual(['wait', 'run'])
+})
+
 test('an agent that starts after the loss of the tie-breaker waits a ping timeout from its first reading', () => {
   const facts = { ...planFactsOf(first, keptAfter(frozen)), firstReadAtMs: 5_000 }
   expect([6_900, 7_000].map((nowMs) => planned({ ...facts, nowMs }, frozen))).toEqual(['wait', 'resume-io 1002'])
