@@ -206,6 +206,12 @@ describe('a suspicion that needs a full copy', () => {
     expect([next(full, target), next(copying, done, { previous: target })]).toEqual(['copying', 'marks'])
   })
 
+  test('notices the end of a copy that leaves the disk Outdated or Consistent, but not its start', () => {
+    const after = (disk: 'Outdated' | 'Consistent', a1: End = {}) => next(copying, volumeWith({ a1, a2: WRITER }, { disk }))
+    expect([after('Outdated'), after('Consistent')]).toEqual(['marks', 'marks'])
+    expect(after('Outdated', { replicationState: 'StartingSyncT' })).toBe('copying')
+  })
+
   test('also follows a copy that began and ended between two readings', () => {
     expect([4_999, 5_000].map((nowMs) => next(copying, done, { previous: done, nowMs }))).toEqual(['copying', 'marks'])
   })

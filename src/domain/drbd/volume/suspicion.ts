@@ -22,7 +22,7 @@
  *   marks          no end has shown a mark for `SUSPICION_SETTLE_MS`                     none
  *   marks, full    a full copy begins, for an agent, an operator or a new disk           copying
  *   copying        a disturbance                                                         full
- *   copying        the disk is UpToDate                                                  marks
+ *   copying        the copy has ended, even if DRBD calls the disk Outdated              marks
  *   any            `use-replica`, or the node gives up its disk                          none
  *
  * A copy ends in `marks`, because a writer that joined late has left marks. A new process has not seen what happened, so it starts in
@@ -37,6 +37,7 @@ import {
   isConnectedUpToDate,
   isDiskless,
   isDisklessPeer,
+  isIn,
   isKnownBehind,
   isWriterWithoutDisk,
   markedKib,
@@ -117,9 +118,7 @@ export function nextSuspicion(
         return hasDisk(resource, 'Inconsistent') ? { ...state, signal: lastSignal(reading) } : FULL
       if (isDisturbedAfter(state.signal, reading)) return FULL
       // The reading in which the signal first shows may be older than the signal. Or it is the last one, because the copy was short.
-      return hasDisk(resource, 'UpToDate') &&
-        state === before &&
-        (resource !== previous || nowMs - state.sinceMs >= MAX_REPORTED_READING_AGE_MS)
+      return !isBeingCopied(resource) && state === before && (resource !== previous || nowMs - state.sinceMs >= MAX_REPORTED_READING_AGE_MS)
         ? { kind: 'marks', signal: state.signal, sinceMs: nowMs }
         : state
     case 'marks':
@@ -130,6 +129,10 @@ export function nextSuspicion(
       return isWithoutMarks(reading, state.sinceMs + SUSPICION_SETTLE_MS, isSuspect) ? undefined : state
   }
 }
+
+/** The disk is Outdated for a moment before it becomes Inconsistent. */
+const isBeingCopied = (resource: Resource): boolean =>
+  hasDisk(resource, 'Inconsistent') || resource.connections.some((one) => isIn(one, 'StartingSyncT'))
 
 function arising(reading: RepairReading, isSuspectPeer: (peer: string) => boolean): Suspicion | undefined {
   const { resource, nowMs } = reading
