@@ -218,10 +218,6 @@ export const hasDisk = ({ volumes }: Resource | Connection, state: DiskState): b
 /** DRBD knows of no write that the disk lacks. After a boot or the loss of a Primary, it is Consistent. */
 export const isComplete = (end: Resource | Connection): boolean => hasDisk(end, 'UpToDate') || hasDisk(end, 'Consistent')
 
-/** This node and its connected peers. There are two during a migration. */
-export const primaryCount = ({ role, connections }: Resource): number =>
-  [role, ...connections.map(({ peerRole }) => peerRole)].filter((one) => one === 'Primary').length
-
 /** DRBD reads from this peer if its option allows that, or may do so as soon as it connects. */
 export const mayServeReads = (connection: Connection): boolean =>
   isConnectedUpToDate(connection) || (connection.connectionState === 'Connecting' && !hasDisk(connection, 'Inconsistent'))

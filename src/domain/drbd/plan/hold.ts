@@ -12,9 +12,7 @@
  *   a diskless writer       a rebooted replica    the same; that replica's agent may start after DRBD has connected
  */
 import type { StorageEntry } from '../../../consensus/wire/storage-report.ts'
-import type { KnownDrbd } from '../adapter/drbdsetup.ts'
 import type { ShownResource } from '../adapter/show.ts'
-import { readAtMsOf } from '../adapter/snapshot.ts'
 import type { NextStep } from '../commands.ts'
 import {
   type Connection,
@@ -80,11 +78,14 @@ function lostWriters(facts: HoldFacts): readonly Connection[] {
  * The resource as it will be once DRBD has noticed a cut on all its connections, or undefined if the reading shows that already. A cut ends
  * all connections to a node, each on its own timer. With 200 volumes, DRBD can reconnect before a reading has shown that, and events2 drops
  * events. So the firewall acts on the first loss. That does no harm to a connection that stays up.
+ * @param cutAtMs see `KnownDrbd`
  */
-export function afterCut(resource: Resource, memory: ReplicaMemory | undefined, snapshot: KnownDrbd): Resource | undefined {
-  const { cutAtMs } = snapshot
-  if (cutAtMs === undefined) return undefined
-  const readAtMs = readAtMsOf(snapshot, resource.name)
+export function afterCut(
+  resource: Resource,
+  memory: ReplicaMemory | undefined,
+  cutAtMs: ReadonlyMap<string, number>,
+  readAtMs: number,
+): Resource | undefined {
   const isDoomed = ({ peer, connectionState }: Connection): boolean => {
     const atMs = cutAtMs.get(peer) ?? -Infinity
     return connectionState === 'Connected' && readAtMs < atMs + CUT_SPREAD_MS && (memory?.get(peer)?.connectedAtMs ?? -Infinity) < atMs

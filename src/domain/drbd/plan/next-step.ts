@@ -74,7 +74,7 @@ export function blockedConnections(
   snapshot: KnownDrbd,
   resource: Resource,
 ): readonly Connection[] {
-  const expected = afterCut(resource, facts.saved.memory, snapshot)
+  const expected = snapshot.cutAtMs && afterCut(resource, facts.saved.memory, snapshot.cutAtMs, readAtMsOf(snapshot, resource.name))
   const holdsOf = (one: Resource) => [holdOf(facts, membership, one), holdOf(facts, membership, one, waitingWriters)]
   const held = [...holdsOf(resource), ...(expected ? holdsOf(expected) : []), facts.unready]
   if (held.every(({ size }) => size === 0) && fencedNodes(membership).length + facts.saved.touched.size === 0) return []
@@ -87,7 +87,7 @@ interface Situation {
   readonly membership: Membership
   readonly resource: Resource
   readonly shown: ShownResource | undefined
-  readonly snapshot: KnownDrbd
+  readonly readAtMs: number
   /** This agent promoted the device for a leaving node, and nothing uses it. */
   readonly isTaken: boolean
 }
@@ -117,7 +117,7 @@ const AFTER_A_LOSS: readonly ((takeover: Takeover) => NextStep | undefined)[] = 
 function planUnfenced(facts: PlanFacts, membership: Membership, resource: Resource, snapshot: KnownDrbd): NextStep {
   const shown = named(snapshot.shown, resource.name)
   const isTaken = facts.saved.isTaken === true && !facts.isInUse()
-  const situation = { facts, membership, resource, shown, snapshot, isTaken }
+  const situation = { facts, membership, resource, shown, readAtMs: readAtMsOf(snapshot, resource.name), isTaken }
   // A node that shuts down is still connected, so its volumes look healthy.
   const help = helpLeavingPeer(situation)
   if (help !== undefined) return help
@@ -167,13 +167,11 @@ function thawWithoutTieBreaker(takeover: Takeover): NextStep | undefined {
   return thaw !== undefined ? whenSafe(takeover, thaw, resource.connections) : undefined
 }
 
-/** One cut can take several connections, and DRBD notices each by its own timer. Its events show a loss before a reading does. */
-function whenSafe({ facts, resource, shown, view, snapshot }: Takeover, resume: NextStep, connections: readonly Connection[]): NextStep {
-  const times = { firstReadAtMs: facts.firstReadAtMs, readAtMs: readAtMsOf(snapshot, resource.name) }
-  return afterCut(resource, view.memory, snapshot) || mayLoseMore({ ...resource, connections }, shown, view.memory, times)
+/** One cut can take several connections, and DRBD notices each by its own timer. */
+const whenSafe = ({ facts, resource, shown, view, readAtMs }: Takeover, resume: NextStep, connections: readonly Connection[]): NextStep =>
+  mayLoseMore({ ...resource, connections }, shown, view.memory, { firstReadAtMs: facts.firstReadAtMs, readAtMs })
     ? { kind: 'wait', reason: 'a peer is gone: waiting one ping timeout to see that the replicas still answer' }
     : resume
-}
 
 /** The usual case, which needs no view. */
 const isHealthy = ({ saved }: PlanFacts, membership: Membership, { connections }: Resource): boolean =>

@@ -14,7 +14,6 @@ import {
   isUndecidedPeer,
   isWriterWithoutDisk,
   markedKib,
-  primaryCount,
   type Resource,
 } from '../model.ts'
 import type { BitmapUuid } from '../volume/bitmap-uuids.ts'
@@ -65,7 +64,8 @@ export function planCopy(view: RepairView): Run | undefined {
   if (view.awaitsWriter) return undefined
   // The target may not know yet, and would need a full copy after one from a suspect.
   if (view.wasJustSuspect === true) return undefined
-  const isMigrating = primaryCount(resource) > 1
+  const isMigrating =
+    [resource.role, ...resource.connections.map(({ peerRole }) => peerRole)].filter((role) => role === 'Primary').length > 1
   // A report can be newer than this replica's verdict. An accusation from before an operator's choice ends within one report.
   const accusesThis = ({ peer }: Connection): boolean => accusationIn(reportOf(peer)?.find((end) => end.peer === self)) !== undefined
   if (resource.connections.some(accusesThis)) return undefined

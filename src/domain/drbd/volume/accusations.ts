@@ -29,7 +29,6 @@ import {
   isUndecidedPeer,
   isWriterWithoutDisk,
   markedKib,
-  primaryCount,
   type Resource,
 } from '../model.ts'
 import { accusationIn, endTo, isDisturbedAfter, isNew, lastSignal, type PeerReport, type RepairReading } from './suspicion.ts'
@@ -225,17 +224,17 @@ function hasGainedMarks(connection: Connection, reading: RepairReading, isAway =
 
 const isVerifying = ({ volumes }: Connection): boolean => volumes.some(({ replicationState }) => replicationState.startsWith('Verify'))
 
-/** A frozen Primary marks its own hanging writes, and sends them again. So its marks count only after a takeover. */
+/**
+ * Until the takeover, a mark for an absent peer counts only beside a diskless writer that is still Primary. A frozen Primary with a disk
+ * marks its own hanging writes, and sends them again. A forced demotion marks writes that the survivors need not have.
+ */
 const missesWrites = (connection: Connection, reading: RepairReading): boolean =>
-  (connection.connectionState !== 'Connected' || isSkippedPeer(connection)) &&
-  (reading.isTakenOver(connection.peer) || (hasWriterWithoutDisk(reading) && (isSkippedPeer(connection) || !hasFewerPrimaries(reading)))) &&
+  (connection.connectionState === 'Connected'
+    ? isSkippedPeer(connection) && (reading.isTakenOver(connection.peer) || hasWriterWithoutDisk(reading))
+    : reading.isTakenOver(connection.peer) || reading.resource.connections.some(isWriterWithoutDisk)) &&
   !hasDisk(connection, 'Inconsistent') &&
   // A new process has not seen the marks grow.
   (hasGainedMarks(connection, reading, true) || (reading.previous === undefined && isSkippedPeer(connection) && markedKib(connection) > 0))
-
-/** A forced demotion marks the writes that hung, which an absent replica need not have. */
-const hasFewerPrimaries = ({ resource, previous }: RepairReading): boolean =>
-  previous !== undefined && primaryCount(resource) < primaryCount(previous)
 
 /** A Primary that waits to send its bitmap only marks its writes. If that hangs, a reconnect can erase the marks. */
 const isWrittenAround = ({ role }: Resource, connection: Connection): boolean =>

@@ -209,7 +209,8 @@ describe('a suspicion that needs a full copy', () => {
   test('notices the end of a copy that leaves the disk Outdated or Consistent, but not its start', () => {
     const after = (disk: 'Outdated' | 'Consistent', a1: End = {}) => next(copying, volumeWith({ a1, a2: WRITER }, { disk }))
     expect([after('Outdated'), after('Consistent')]).toEqual(['marks', 'marks'])
-    expect(after('Outdated', { replicationState: 'StartingSyncT' })).toBe('copying')
+    const begun = (['StartingSyncT', 'SyncTarget'] as const).map((replicationState) => after('Outdated', { replicationState }))
+    expect(begun).toEqual(['copying', 'copying'])
   })
 
   test('also follows a copy that began and ended between two readings', () => {

@@ -130,9 +130,10 @@ export function nextSuspicion(
   }
 }
 
-/** The disk is Outdated for a moment before it becomes Inconsistent. */
+/** The disk is Outdated for a moment before it becomes Inconsistent, and drbdsetup reads it before the connections. */
 const isBeingCopied = (resource: Resource): boolean =>
-  hasDisk(resource, 'Inconsistent') || resource.connections.some((one) => isIn(one, 'StartingSyncT'))
+  hasDisk(resource, 'Inconsistent') ||
+  (hasDisk(resource, 'Outdated') && resource.connections.some((one) => isIn(one, 'StartingSyncT', 'SyncTarget', 'PausedSyncT')))
 
 function arising(reading: RepairReading, isSuspectPeer: (peer: string) => boolean): Suspicion | undefined {
   const { resource, nowMs } = reading
