@@ -56,7 +56,7 @@ test('a writer is not thawed if an event shows the loss of its replica before a 
   const facts = { ...planFactsOf(first, keptAfter(writer, frozen)), nowMs: 10_000 }
   const kindAfter = (atMs: number) =>
     nextStep(facts, { ...snapshotOf(frozen), readAtMs: 9_900, cutAtMs: new Map([['b1', atMs]]) }, frozen).kind
-  expect([kindAfter(9_950), kindAfter(9_900 - CUT_SPREAD_MS)]).toEqual(['wait', 'run'])
+  expect([kindAfter(9_950), kindAfter(9_899)]).toEqual(['wait', 'run'])
 })
 
 test('an agent that starts after the loss of the tie-breaker waits a ping timeout from its first reading', () => {

@@ -88,6 +88,7 @@ interface Situation {
   readonly resource: Resource
   readonly shown: ShownResource | undefined
   readonly readAtMs: number
+  readonly cutAtMs: KnownDrbd['cutAtMs']
   /** This agent promoted the device for a leaving node, and nothing uses it. */
   readonly isTaken: boolean
 }
@@ -117,7 +118,15 @@ const AFTER_A_LOSS: readonly ((takeover: Takeover) => NextStep | undefined)[] = 
 function planUnfenced(facts: PlanFacts, membership: Membership, resource: Resource, snapshot: KnownDrbd): NextStep {
   const shown = named(snapshot.shown, resource.name)
   const isTaken = facts.saved.isTaken === true && !facts.isInUse()
-  const situation = { facts, membership, resource, shown, readAtMs: readAtMsOf(snapshot, resource.name), isTaken }
+  const situation = {
+    facts,
+    membership,
+    resource,
+    shown,
+    readAtMs: readAtMsOf(snapshot, resource.name),
+    cutAtMs: snapshot.cutAtMs,
+    isTaken,
+  }
   // A node that shuts down is still connected, so its volumes look healthy.
   const help = helpLeavingPeer(situation)
   if (help !== undefined) return help
@@ -167,11 +176,15 @@ function thawWithoutTieBreaker(takeover: Takeover): NextStep | undefined {
   return thaw !== undefined ? whenSafe(takeover, thaw, resource.connections) : undefined
 }
 
-/** One cut can take several connections, and DRBD notices each by its own timer. */
-const whenSafe = ({ facts, resource, shown, view, readAtMs }: Takeover, resume: NextStep, connections: readonly Connection[]): NextStep =>
-  mayLoseMore({ ...resource, connections }, shown, view.memory, { firstReadAtMs: facts.firstReadAtMs, readAtMs })
+/** One cut can take several connections, and DRBD notices each by its own timer. Its events show a loss before a reading does. */
+function whenSafe(takeover: Takeover, resume: NextStep, connections: readonly Connection[]): NextStep {
+  const { facts, resource, shown, view, readAtMs, cutAtMs } = takeover
+  const mayBeLost = (one: Connection): boolean => isConnectedUpToDate(one) && (cutAtMs?.get(one.peer) ?? -Infinity) >= readAtMs
+  return resource.connections.some(mayBeLost) ||
+    mayLoseMore({ ...resource, connections }, shown, view.memory, { firstReadAtMs: facts.firstReadAtMs, readAtMs })
     ? { kind: 'wait', reason: 'a peer is gone: waiting one ping timeout to see that the replicas still answer' }
     : resume
+}
 
 /** The usual case, which needs no view. */
 const isHealthy = ({ saved }: PlanFacts, membership: Membership, { connections }: Resource): boolean =>
