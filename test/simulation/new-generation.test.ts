@@ -3,10 +3,10 @@ import { expect, test } from 'vitest'
 import { endTo, type Mesh, type MeshSide, meshSideOn } from '../../src/testbed/sim/world/mesh.ts'
 import { Site } from '../bench/site-life/site.ts'
 
-/** Without the API server, no VM restarts. */
+/** Without the API server, no VM restarts. With this seed, the demotion precedes the kill, so the model keeps the writes that hung. */
 async function afterFence(home: string, replicas: readonly string[]): Promise<Site> {
   const volumes = Array.from({ length: 4 }, () => ({ home, replicas }))
-  const site = new Site({ seed: 1, nodesOfRooms: [2, 2], hasReconnectRaces: true, volumes })
+  const site = new Site({ seed: 3, nodesOfRooms: [2, 2], hasReconnectRaces: true, volumes })
   await site.wait(10_000)
   site.beginEvent()
   for (const from of ['a', 'b']) site.apply({ kind: 'cut', from, to: 'api', isOneWay: false })

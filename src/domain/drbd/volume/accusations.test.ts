@@ -80,18 +80,17 @@ describe('a peer is accused', () => {
     expect([after({}), after({ resyncs: 1 })]).toEqual(['full', undefined])
   })
 
-  test('not for marks that appear with the demotion of the writer, but for earlier ones even if this node is fenced', () => {
-    const needIf = (a2: End) => {
+  test('not for the marks of a writer that is demoted or fenced, but for earlier ones even if this node is fenced', () => {
+    const needIf = (a2: End, fenced = '') => {
       const away = withB1({ ...AWAY, outOfSyncKib: 4 }, {}, a2)
-      return need(healthy, { previous: away, isFenced: (node) => node !== 'b1', said }, next(away, { previous: withB1(AWAY) }))
+      const awaited = next(away, { previous: withB1(AWAY), isFenced: (node) => node === fenced })
+      return need(healthy, { previous: away, isFenced: (node) => node !== 'b1', said }, awaited)
     }
-    expect([needIf({ ...WRITER, peerRole: 'Secondary' }), needIf(WRITER)]).toEqual([undefined, 'full'])
-  })
-
-  test('nor for marks that appear with the demotion of one of two Primaries', () => {
-    const previous = withB1(AWAY, { role: 'Primary' })
-    const after = (role: 'Primary' | 'Secondary') => next(withB1({ ...AWAY, outOfSyncKib: 4 }, { role }), { previous }).awaitingResync
-    expect([after('Secondary'), after('Primary')]).toEqual([undefined, new Set(['b1'])])
+    expect([needIf({ ...WRITER, peerRole: 'Secondary' }), needIf(WRITER, 'a2'), needIf(WRITER, 'a1')]).toEqual([
+      undefined,
+      undefined,
+      'full',
+    ])
   })
 
   test('in full if a new agent found it Outdated beside marks, and it became UpToDate without a resync', () => {

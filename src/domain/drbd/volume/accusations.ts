@@ -224,17 +224,20 @@ function hasGainedMarks(connection: Connection, reading: RepairReading, isAway =
 
 const isVerifying = ({ volumes }: Connection): boolean => volumes.some(({ replicationState }) => replicationState.startsWith('Verify'))
 
-/**
- * Until the takeover, a mark for an absent peer counts only beside a diskless writer that is still Primary. A frozen Primary with a disk
- * marks its own hanging writes, and sends them again. A forced demotion marks writes that the survivors need not have.
- */
+/** A frozen Primary marks its own hanging writes, and sends them again. So its marks count only after a takeover. */
 const missesWrites = (connection: Connection, reading: RepairReading): boolean =>
-  (connection.connectionState === 'Connected'
-    ? isSkippedPeer(connection) && (reading.isTakenOver(connection.peer) || hasWriterWithoutDisk(reading))
-    : reading.isTakenOver(connection.peer) || reading.resource.connections.some(isWriterWithoutDisk)) &&
+  (connection.connectionState !== 'Connected' || isSkippedPeer(connection)) &&
+  (reading.isTakenOver(connection.peer) || (isSkippedPeer(connection) ? hasWriterWithoutDisk(reading) : hasUnfencedWriter(reading))) &&
   !hasDisk(connection, 'Inconsistent') &&
   // A new process has not seen the marks grow.
   (hasGainedMarks(connection, reading, true) || (reading.previous === undefined && isSkippedPeer(connection) && markedKib(connection) > 0))
+
+/**
+ * A forced demotion marks the writes that hung, which an absent replica need not have. The writer may learn of its fence first, and DRBD
+ * then shows its new role before those marks.
+ */
+const hasUnfencedWriter = ({ resource, isFenced }: RepairReading): boolean =>
+  resource.connections.some((one) => isWriterWithoutDisk(one) && !isFenced(one.peer))
 
 /** A Primary that waits to send its bitmap only marks its writes. If that hangs, a reconnect can erase the marks. */
 const isWrittenAround = ({ role }: Resource, connection: Connection): boolean =>
