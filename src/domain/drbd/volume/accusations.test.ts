@@ -80,17 +80,22 @@ describe('a peer is accused', () => {
     expect([after({}), after({ resyncs: 1 })]).toEqual(['full', undefined])
   })
 
-  test('not for the marks of a writer that is demoted or fenced, but for earlier ones even if this node is fenced', () => {
-    const needIf = (a2: End, fenced = '') => {
+  describe('for marks from its absence', () => {
+    const DEMOTED: End = { ...WRITER, peerRole: 'Secondary' }
+    const needIf = (a2: End, fenced: string, fencedAtReturn: readonly string[]) => {
       const away = withB1({ ...AWAY, outOfSyncKib: 4 }, {}, a2)
       const awaited = next(away, { previous: withB1(AWAY), isFenced: (node) => node === fenced })
-      return need(healthy, { previous: away, isFenced: (node) => node !== 'b1', said }, awaited)
+      return need(healthy, { previous: away, isFenced: (node) => fencedAtReturn.includes(node), said }, awaited)
     }
-    expect([needIf({ ...WRITER, peerRole: 'Secondary' }), needIf(WRITER, 'a2'), needIf(WRITER, 'a1')]).toEqual([
-      undefined,
-      undefined,
-      'full',
-    ])
+
+    test('by a fenced node, only if their writer was still Primary and not fenced', () => {
+      const needs = [needIf(DEMOTED, '', ['a1']), needIf(WRITER, 'a2', ['a1']), needIf(WRITER, 'a1', ['a1'])]
+      expect(needs).toEqual([undefined, undefined, 'full'])
+    })
+
+    test('also for those of a demotion, if this node is not fenced at the return, or the peer is too', () => {
+      expect([[], ['b1'], ['a1', 'b1']].map((fenced) => needIf(DEMOTED, 'a2', fenced))).toEqual(['full', 'full', 'full'])
+    })
   })
 
   test('in full if a new agent found it Outdated beside marks, and it became UpToDate without a resync', () => {

@@ -50,6 +50,8 @@ export interface Accusations {
   readonly accused?: ReadonlyMap<string, Accusation> | undefined
   /** Peers that have missed writes while they were away or Outdated, so that a resync must follow their return. */
   readonly awaitingResync?: ReadonlySet<string> | undefined
+  /** The same for writes that hung at a demotion, which only make the replicas differ. Not saved. */
+  readonly lackingUnshared?: ReadonlySet<string> | undefined
 }
 
 export interface AccusationReading extends RepairReading {
@@ -76,24 +78,29 @@ export function nextAccusations(before: Accusations, reading: AccusationReading)
   const { resource, nowMs, isRemembered } = reading
   const accused = new Map([...(before.accused ?? [])].filter(([peer]) => !connectionTo(resource, peer) && isRemembered(peer)))
   const awaitingResync = new Set([...(before.awaitingResync ?? [])].filter((peer) => !connectionTo(resource, peer) && isRemembered(peer)))
+  const lackingUnshared = new Set<string>()
   for (const connection of resource.connections) {
     if (isDisklessPeer(connection)) continue
     const { peer } = connection
-    const wasAwaited =
-      before.awaitingResync?.has(peer) === true && !isResynced(connection, reading) && !isNew(connection.signals?.resyncedFrom, reading)
+    const hasResynced = isResynced(connection, reading) || isNew(connection.signals?.resyncedFrom, reading)
+    const [wasAwaited, wasLacking] = [before.awaitingResync, before.lackingUnshared].map((peers) => !hasResynced && peers?.has(peer))
     // A short resync would look like none.
     const isUndecided = resource.isAheadOfEvents === true
-    const isBehind = missesWrites(connection, reading) || isWrittenAround(resource, connection)
-    if (wasAwaited ? isUndecided || !isConnectedUpToDate(connection) : isBehind) awaitingResync.add(peer)
+    const mayFollow = isUndecided || !isConnectedUpToDate(connection)
+    const missed = missedWrites(connection, reading)
+    if (wasAwaited ? mayFollow : missed === 'acknowledged') awaitingResync.add(peer)
+    if (wasLacking ? mayFollow : missed === 'unshared') lackingUnshared.add(peer)
+    // Beside a survivor, a fenced replica gives such writes up instead (suspicion.ts).
+    const needsResync = wasAwaited === true || (wasLacking === true && (reading.isFenced(peer) || !reading.isFenced(reading.self)))
     const known = before.accused?.get(peer)
-    const seen = isDiskless(resource) ? undefined : sighting(connection, wasAwaited && !isUndecided, reading)
+    const seen = isDiskless(resource) ? undefined : sighting(connection, needsResync && !isUndecided, reading)
     const found = seen && known?.need !== 'full' ? { ...seen, signal: known?.signal ?? seen.signal, atMs: nowMs } : known
     if (found === undefined) continue
     const accusation = found.need === 'marks' && isDisturbedAfter(found.signal, reading) ? { ...found, need: 'full' as const } : found
     if (!isHandedOver(accusation, connection, reading))
       accused.set(peer, isRelayed(peer, reading) ? { ...accusation, isRelayed: true } : accusation)
   }
-  return { accused: unlessEmpty(accused), awaitingResync: unlessEmpty(awaitingResync) }
+  return { accused: unlessEmpty(accused), awaitingResync: unlessEmpty(awaitingResync), lackingUnshared: unlessEmpty(lackingUnshared) }
 }
 
 const unlessEmpty = <T extends { readonly size: number }>(items: T): T | undefined => (items.size > 0 ? items : undefined)
@@ -224,20 +231,20 @@ function hasGainedMarks(connection: Connection, reading: RepairReading, isAway =
 
 const isVerifying = ({ volumes }: Connection): boolean => volumes.some(({ replicationState }) => replicationState.startsWith('Verify'))
 
-/** A frozen Primary marks its own hanging writes, and sends them again. So its marks count only after a takeover. */
-const missesWrites = (connection: Connection, reading: RepairReading): boolean =>
-  (connection.connectionState !== 'Connected' || isSkippedPeer(connection)) &&
-  (reading.isTakenOver(connection.peer) || (isSkippedPeer(connection) ? hasWriterWithoutDisk(reading) : hasUnfencedWriter(reading))) &&
-  !hasDisk(connection, 'Inconsistent') &&
+/** Which writes the peer has missed since the previous reading. */
+function missedWrites(connection: Connection, reading: RepairReading): 'acknowledged' | 'unshared' | undefined {
+  const { resource, previous, isTakenOver, isFenced } = reading
+  if (isWrittenAround(resource, connection)) return 'acknowledged'
+  const isOutdated = isSkippedPeer(connection)
+  if ((connection.connectionState === 'Connected' && !isOutdated) || hasDisk(connection, 'Inconsistent')) return undefined
   // A new process has not seen the marks grow.
-  (hasGainedMarks(connection, reading, true) || (reading.previous === undefined && isSkippedPeer(connection) && markedKib(connection) > 0))
-
-/**
- * A forced demotion marks the writes that hung, which an absent replica need not have. The writer may learn of its fence first, and DRBD
- * then shows its new role before those marks.
- */
-const hasUnfencedWriter = ({ resource, isFenced }: RepairReading): boolean =>
-  resource.connections.some((one) => isWriterWithoutDisk(one) && !isFenced(one.peer))
+  if (!hasGainedMarks(connection, reading, true) && !(previous === undefined && isOutdated && markedKib(connection) > 0)) return undefined
+  if (isTakenOver(connection.peer)) return 'acknowledged'
+  // A frozen Primary with a disk marks its own hanging writes, and sends them again.
+  if (!hasWriterWithoutDisk(reading)) return undefined
+  // A writer may learn of its fence before this node does. DRBD shows its new role before the marks of its demotion.
+  return isOutdated || resource.connections.some((one) => isWriterWithoutDisk(one) && !isFenced(one.peer)) ? 'acknowledged' : 'unshared'
+}
 
 /** A Primary that waits to send its bitmap only marks its writes. If that hangs, a reconnect can erase the marks. */
 const isWrittenAround = ({ role }: Resource, connection: Connection): boolean =>
