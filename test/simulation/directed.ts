@@ -144,7 +144,7 @@ export const directed: readonly DirectedMutation[] = [
     edits: [edit('consensus/protocol/learning.ts#learn', 'state.epoch.slowAttempts > 0', 'false')],
     caughtBy: 'P6 it ends',
     schedule: (seed) => reordered(rememberedAs('ordinary 912001551'), seed),
-    firstSeed: 7,
+    firstSeed: 32,
   },
   {
     name: 'the witness’s last ack to a lost room is ignored',
