@@ -46,6 +46,13 @@ describe('a replica becomes suspect', () => {
     expect([after(undefined), after(marks), after(copying, 2), after(undefined, 4)]).toEqual(['full', 'full', 'full', 'copying'])
   })
 
+  test('in full if it is resynced from an Outdated replica beside a diskless writer', () => {
+    const after = (peerDiskState: 'Outdated' | 'UpToDate', a2: End) =>
+      next(undefined, volumeWith({ a1: { replicationState: 'SyncTarget', peerDiskState }, a2 }, { disk: 'Inconsistent' }))
+    const kinds = [after('Outdated', WRITER), after('UpToDate', WRITER), after('Outdated', { ...WRITER, ...AWAY })]
+    expect(kinds).toEqual(['full', undefined, undefined])
+  })
+
   test('if it returns from its fence with writes that no survivor has, and no resync follows', () => {
     const previous = volumeWith({ a1: { ...AWAY, outOfSyncKib: 8 } })
     const back = (a1: End, fenced = 'b1') => next(undefined, volumeWith({ a1 }), { previous, isFenced: (node) => node === fenced })

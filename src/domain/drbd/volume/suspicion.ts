@@ -17,6 +17,7 @@
  *   none           a peer accuses it, and marks cover the fault                          marks
  *   none, marks    a peer accuses it, and marks do not cover the fault                   full
  *   any            DRBD resyncs it from a suspect replica                                full
+ *   any            its source is Outdated, and it reaches a diskless Primary             full
  *   marks          a disturbance                                                         full
  *   marks          the writer was frozen for as long as it did not reach this replica    none
  *   marks          no end has shown a mark for `SUSPICION_SETTLE_MS`                     none
@@ -103,7 +104,7 @@ export function nextSuspicion(
   const isCopiedFrom = (one: Connection): boolean =>
     isNew(one.signals?.resyncedFrom, reading) ||
     (before?.kind === 'copying' && one.volumes.some(({ replicationState }) => replicationState === 'SyncTarget') && markedKib(one) > 0)
-  if (resource.connections.some((one) => isCopiedFrom(one) && isSuspect(one.peer))) return FULL
+  if (resource.connections.some((one) => isCopiedFrom(one) && isSuspect(one.peer)) || mayLosePendingWrites(resource)) return FULL
   const copied = resource.signals?.fullCopyBegan
   const abandoned = resource.signals?.resyncAbandoned
   if (isNew(abandoned, reading) && abandoned > (copied ?? 0)) return FULL
@@ -129,6 +130,13 @@ export function nextSuspicion(
       return isWithoutMarks(reading, state.sinceMs + SUSPICION_SETTLE_MS, isSuspect) ? undefined : state
   }
 }
+
+/**
+ * DRBD outdates a source that does not reach the writer, and continues the resync. That overwrites the pending writes that only the target
+ * has, and the writer later sends those only to the source.
+ */
+const mayLosePendingWrites = ({ connections }: Resource): boolean =>
+  connections.some(isWriterWithoutDisk) && connections.some((one) => isIn(one, 'SyncTarget') && hasDisk(one, 'Outdated'))
 
 /** The disk is Outdated for a moment before it becomes Inconsistent, and drbdsetup reads it before the connections. */
 const isBeingCopied = (resource: Resource): boolean =>
