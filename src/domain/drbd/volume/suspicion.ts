@@ -131,10 +131,7 @@ export function nextSuspicion(
   }
 }
 
-/**
- * DRBD outdates a source that does not reach the writer, and continues the resync. That overwrites the pending writes that only the target
- * has, and the writer later sends those only to the source.
- */
+/** DRBD outdates a source that does not reach the writer, and continues the resync. The writer's pending writes later reach only the source. */
 const mayLosePendingWrites = ({ connections }: Resource): boolean =>
   connections.some(isWriterWithoutDisk) && connections.some((one) => isIn(one, 'SyncTarget') && hasDisk(one, 'Outdated'))
 
