@@ -351,7 +351,7 @@ test('a blackout leaves no suspicion if a VM starts before its two other replica
 
 test('the source of a migration writes again after a short cut that leaves its connection half open', async () => {
   const volumes = Array.from({ length: 4 }, () => ({ home: 'b1', replicas: ['a1', 'b1'] }))
-  const site = await siteOf(volumes, { hasReconnectRaces: true, pingMs: 100 })
+  const site = await siteOf(volumes, { seed: 2, hasReconnectRaces: true, pingMs: 100 })
   const halfOpen = () => site.world.volumes.flatMap(({ sides }) => sides.flatMap(({ ends }) => ends.filter((end) => end.isHalfOpen)))
   for (const vm of volumes.keys()) site.apply({ kind: 'migrate', vm, to: 'a2' })
   await site.wait(750)

@@ -152,10 +152,10 @@ test('a writer that lost its replicas one after the other costs no full copy whe
 })
 
 test('each of two suspect replicas costs one full copy, although DRBD prefers the other as its source', async () => {
-  const site = await siteOf({ volumes: [{ home: 'b2', replicas: ['a1', 'a2', 'b1'] }] })
+  const site = await siteOf({ seed: 4, volumes: [{ home: 'b2', replicas: ['a1', 'a2', 'b1'] }] })
   for (const target of ['a1', 'a2']) site.apply({ kind: 'storage', how: 'skip', target })
   await site.wait(1_500)
-  expect(site.world.volumes.map(risesOf)).toEqual([2])
+  expect([site.world.volumes.map(risesOf), site.suspects.length]).toEqual([[2], 2])
   for (const target of ['a1', 'a2']) site.apply({ kind: 'install', target, backMs: 500 })
   await site.wait(300_000)
   expect([countOf(site, 'drbd copy-all'), site.suspects, site.harm([]).violations]).toEqual([2, [], []])
