@@ -7,7 +7,7 @@ import { targetState } from './connections.ts'
 import type { KnownDrbd } from '../adapter/drbdsetup.ts'
 import { planStayer } from './leaving.ts'
 import { planLoser } from './loser.ts'
-import { type Connection, isConnectedUpToDate, isConsistent, isDiskless, isDisklessPeer, named, type Resource } from '../model.ts'
+import { type Connection, hasDisk, isConnectedUpToDate, isConsistent, isDiskless, isDisklessPeer, named, type Resource } from '../model.ts'
 import {
   mayLoseMore,
   planRemoval,
@@ -179,7 +179,7 @@ function thawWithoutTieBreaker(takeover: Takeover): NextStep | undefined {
 /** One cut can take several connections, and DRBD notices each by its own timer. Its events show a loss before a reading does. */
 function whenSafe(takeover: Takeover, resume: NextStep, connections: readonly Connection[]): NextStep {
   const { facts, resource, shown, view, readAtMs, cutAtMs } = takeover
-  const mayBeLost = (one: Connection): boolean => isConnectedUpToDate(one) && (cutAtMs?.get(one.peer) ?? -Infinity) >= readAtMs
+  const mayBeLost = (one: Connection): boolean => hasDisk(one, 'UpToDate') && (cutAtMs?.get(one.peer) ?? -Infinity) >= readAtMs
   return resource.connections.some(mayBeLost) ||
     mayLoseMore({ ...resource, connections }, shown, view.memory, { firstReadAtMs: facts.firstReadAtMs, readAtMs })
     ? { kind: 'wait', reason: 'a peer is gone: waiting one ping timeout to see that the replicas still answer' }

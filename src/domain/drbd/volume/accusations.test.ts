@@ -93,6 +93,14 @@ describe('a peer is accused', () => {
       expect(needs).toEqual([undefined, undefined, 'full'])
     })
 
+    test('not for those of a demotion once this replica is suspect or resynced', () => {
+      const before = { lackingUnshared: new Set(['b1']) }
+      const previous = withB1({ ...AWAY, outOfSyncKib: 4 })
+      const resynced = [withB1({}, { disk: 'Inconsistent' }), { ...healthy, resyncs: 1 }].map((one) => need(one, { previous }, before))
+      const asItWas = [true, false].map((isSuspect) => need(healthy, { previous, isSuspect }, before))
+      expect([...resynced, ...asItWas]).toEqual([undefined, undefined, undefined, 'full'])
+    })
+
     test('also for those of a demotion, if this node is not fenced at the return, or the peer is too', () => {
       expect([[], ['b1'], ['a1', 'b1']].map((fenced) => needIf(DEMOTED, 'a2', fenced))).toEqual(['full', 'full', 'full'])
     })

@@ -79,11 +79,14 @@ export function nextAccusations(before: Accusations, reading: AccusationReading)
   const accused = new Map([...(before.accused ?? [])].filter(([peer]) => !connectionTo(resource, peer) && isRemembered(peer)))
   const awaitingResync = new Set([...(before.awaitingResync ?? [])].filter((peer) => !connectionTo(resource, peer) && isRemembered(peer)))
   const lackingUnshared = new Set<string>()
+  // A resync or a repair of this replica undoes such writes.
+  const keepsUnshared = !reading.isSuspect && !hasDisk(resource, 'Inconsistent') && resource.resyncs === reading.previous?.resyncs
   for (const connection of resource.connections) {
     if (isDisklessPeer(connection)) continue
     const { peer } = connection
     const hasResynced = isResynced(connection, reading) || isNew(connection.signals?.resyncedFrom, reading)
-    const [wasAwaited, wasLacking] = [before.awaitingResync, before.lackingUnshared].map((peers) => !hasResynced && peers?.has(peer))
+    const wasAwaited = !hasResynced && before.awaitingResync?.has(peer) === true
+    const wasLacking = !hasResynced && keepsUnshared && before.lackingUnshared?.has(peer) === true
     // A short resync would look like none.
     const isUndecided = resource.isAheadOfEvents === true
     const mayFollow = isUndecided || !isConnectedUpToDate(connection)
@@ -91,7 +94,7 @@ export function nextAccusations(before: Accusations, reading: AccusationReading)
     if (wasAwaited ? mayFollow : missed === 'acknowledged') awaitingResync.add(peer)
     if (wasLacking ? mayFollow : missed === 'unshared') lackingUnshared.add(peer)
     // Beside a survivor, a fenced replica gives such writes up instead (suspicion.ts).
-    const needsResync = wasAwaited === true || (wasLacking === true && (reading.isFenced(peer) || !reading.isFenced(reading.self)))
+    const needsResync = wasAwaited || (wasLacking && (reading.isFenced(peer) || !reading.isFenced(reading.self)))
     const known = before.accused?.get(peer)
     const seen = isDiskless(resource) ? undefined : sighting(connection, needsResync && !isUndecided, reading)
     const found = seen && known?.need !== 'full' ? { ...seen, signal: known?.signal ?? seen.signal, atMs: nowMs } : known
