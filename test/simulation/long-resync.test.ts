@@ -2,6 +2,7 @@
 import { describe, expect, test } from 'vitest'
 import type { VolumePlan } from '../../src/testbed/sim/schedule/schedule.ts'
 import { endTo, hasGap, type Mesh, type MeshSide, meshSideOn } from '../../src/testbed/sim/world/mesh.ts'
+import { runMeshCommand } from '../../src/testbed/sim/world/mesh-changes.ts'
 import { outOfStep } from '../../src/testbed/sim/world/volumes.ts'
 import { writesIn } from '../../src/testbed/sim/world/writes.ts'
 import { Site, type SitePlan } from '../bench/site-life/site.ts'
@@ -170,6 +171,19 @@ describe('with three replicas, a VM on a resync target', () => {
     await site.wait(4_000)
     expect(site.world.copies.map(({ state }) => state)).toEqual(['paused'])
   })
+})
+
+test('a resync continues from another source if the first one pauses it and keeps its turn', async () => {
+  const site = await siteOf([{ home: 'b2', replicas: ['a1', 'a2', 'b1'] }], { hasReconnectRaces: true })
+  await replaceDisk(site, 'b1')
+  const [volume] = site.world.volumes as [Mesh]
+  const [a1, a2, b1] = volume.sides as [MeshSide, MeshSide, MeshSide]
+  runMeshCommand(volume, a1, { kind: 'pause-resync', resource: volume.name, peer: 'b1', peerNodeId: b1.node, volumes: [0] }, 0)
+  await site.wait(5_000)
+  const blocked = b1.resyncsFrom
+  await site.wait(10_000)
+  expect([blocked, b1.resyncsFrom, site.suspects]).toEqual([undefined, a2.node, []])
+  expect(site.harm([])).toMatchObject({ violations: [], down: 0, copiedKib: 0 })
 })
 
 test.each(['runs', 'is down'])('a half-finished copy whose agent %s at a cut keeps an idle writer out', async (agent) => {

@@ -88,6 +88,16 @@ describe('DRBD on this node', () => {
     expect(snapshot.shown).toHaveLength(1)
   })
 
+  test.each([
+    [undefined, false],
+    ['0\n', false],
+    ['2\n', true],
+  ])('with max_parallel_resyncs %j, has a limit of resyncs: %s', async (text, hasResyncLimit) => {
+    program()
+    if (text !== undefined) put('max_parallel_resyncs', text)
+    expect(await drbdWith({}).refresh()).toMatchObject({ hasResyncLimit, problems: [] })
+  })
+
   test('is not polled while it is healthy and events2 runs, until its options are due or the agent has stalled', async () => {
     program()
     let nowMs = 0

@@ -1,5 +1,6 @@
 /** Reads and controls the local DRBD through drbdsetup. Adapter. */
 import { accessSync, readFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
 import { textOf } from '../../../lib/launcher.ts'
 import { messageOf } from '../../../lib/problem.ts'
 import type { DrbdCommand } from '../commands.ts'
@@ -46,6 +47,8 @@ export interface KnownDrbd {
   /** Options in force; empty where they could not be read, and then `problems` says why. */
   readonly shown: readonly ShownResource[]
   readonly usermodeHelper: string | undefined
+  /** The module's `max_parallel_resyncs` is set. */
+  readonly hasResyncLimit?: boolean
   readonly problems: readonly string[]
 }
 
@@ -305,22 +308,26 @@ export class LocalDrbd implements Drbd {
     return replacing(before.shown, await Promise.all(names.map((name) => this.#show(name))))
   }
 
-  async #readOptions(before: KnownDrbd | undefined): Promise<Pick<KnownDrbd, 'shownAtMs' | 'shown' | 'usermodeHelper' | 'problems'>> {
+  async #readOptions(before: KnownDrbd | undefined): Promise<Omit<KnownDrbd, 'kind' | 'readAtMs' | 'resources'>> {
+    const { usermodeHelperFile } = this.#configuration
+    const limitFile = join(dirname(usermodeHelperFile), 'max_parallel_resyncs')
     const shownAtMs = this.#nowMs()
     const problems: string[] = []
     let shown: readonly ShownResource[] = []
     let usermodeHelper: string | undefined
+    let hasResyncLimit = true
     try {
       shown = reusing(before?.shown, this.#allOptions.parse(await this.#runner.ask('show')))
     } catch (error) {
       problems.push(messageOf(error))
     }
     try {
-      usermodeHelper = readFileSync(this.#configuration.usermodeHelperFile, 'utf8').trim()
+      usermodeHelper = readFileSync(usermodeHelperFile, 'utf8').trim()
+      hasResyncLimit = exists(limitFile) && Number(readFileSync(limitFile, 'utf8')) !== 0
     } catch (error) {
       problems.push(messageOf(error))
     }
-    return { shownAtMs, shown, usermodeHelper, problems }
+    return { shownAtMs, shown, usermodeHelper, hasResyncLimit, problems }
   }
 
   async #status(name?: string): Promise<readonly Resource[]> {

@@ -27,6 +27,7 @@ export type RepairFacts = Omit<
   readonly isApprovedOver: (peer: string) => boolean
   /** Whether this agent may close and open the connection to that peer, if nothing is wrong with the volume. */
   readonly mayReconnect?: (peer: string) => boolean
+  readonly hasResyncLimit?: boolean
   /** The priority of the volume's pods on this node. */
   readonly ownPriority?: () => number
 }
@@ -69,7 +70,7 @@ export function reviewRepair(volume: UpVolume, volumes: Volumes, facts: RepairFa
   const suspects = suspectPeers(resource, accusations.accused, (peer) => reportOf(peer)?.ends)
   const suspicion = nextSuspicion(saved.suspicion, reading, (peer) => suspects.has(peer) || volume.suspects.has(peer))
   const resync = nextProgress(volume.resync, resource, nowMs)
-  const stalls = nextStalls(volume.stalls, reading, resync)
+  const stalls = nextStalls(volume.stalls, { ...reading, hasResyncLimit: facts.hasResyncLimit === true }, resync)
   const source = resource.connections.find(({ peer }) => !suspects.has(peer) && reportOf(peer)?.ends.some(isCurrentReplica))
   const change = {
     ...accusations,

@@ -131,6 +131,7 @@ export class VolumeReview {
       isTakenOver: (peer) => now !== undefined && isSettled(verdict, now, peer),
       incarnationOf: (peer) => now && memberOf(now, peer as NodeId)?.incarnation,
       mayReconnect: (peer) => [this.#self, peer].every(isVoter) && this.mayRepair() && !state.brakes.isDryRun && !mayMigrate(),
+      hasResyncLimit: snapshot.hasResyncLimit === true,
       ownPriority: () => this.#options.priorities?.priorityOf(name) ?? 0,
       nowMs,
     })

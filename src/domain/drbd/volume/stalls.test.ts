@@ -29,6 +29,18 @@ test('a peer that shows as resyncing from a third replica is stuck if its own ag
   expect([{ b1: {} }, { b1: { repair: { isIncomplete: true } } }, {}].map(kindIf)).toEqual(['stuck', undefined, undefined])
 })
 
+test('a paused resync is reconnected if the one from another source waits without a reason', () => {
+  const from = (a1: string, b1: string) => {
+    const paused = (resyncSuspended: string): End => ({ replicationState: 'PausedSyncT', resyncSuspended })
+    return volumeWith({ a1: paused(a1), b1: paused(b1) }, { disk: 'Inconsistent' })
+  }
+  const stuckIn = (resource: Resource, hasResyncLimit = false) => [
+    ...nextStalls(new Map(), { ...repairReading('b2', resource), hasResyncLimit }).keys(),
+  ]
+  const blocked = [from('no', 'peer'), from('no', 'no'), from('user', 'peer')].map((one) => stuckIn(one))
+  expect([...blocked, stuckIn(from('no', 'no'), true)]).toEqual([['b1'], ['a1', 'b1'], [], []])
+})
+
 test('a resync is no progress while its target does not reach the writer', () => {
   const idle = withB1({ peerDiskState: 'Inconsistent' })
   const running = withB1({ peerDiskState: 'Inconsistent', replicationState: 'SyncSource' })

@@ -1,4 +1,5 @@
 /** Notices two connected replicas that are neither in sync nor making progress (docs/protocol/suspect-replicas.md, "Stalled resyncs"). Pure. */
+import type { KnownDrbd } from '../adapter/drbdsetup.ts'
 import { type Connection, connectionTo, hasDisk, isAllConnected, isConnectedUpToDate, isDisklessPeer, isIn, markedKib } from '../model.ts'
 import { IDLE_RESYNC_MS, STALLED_AFTER_MS } from '../times.ts'
 import type { ResyncProgress } from './resync-progress.ts'
@@ -22,7 +23,7 @@ export interface Stall {
 
 export type Stalls = ReadonlyMap<string, Stall>
 
-type StallReading = Pick<RepairReading, 'resource' | 'self' | 'reportOf' | 'isFenced' | 'nowMs'>
+type StallReading = Pick<RepairReading, 'resource' | 'self' | 'reportOf' | 'isFenced' | 'nowMs'> & Pick<KnownDrbd, 'hasResyncLimit'>
 
 /** With two Primaries, the reconnect of a replica can be committed at that end only. The other end then waits for ever. */
 const isHalfOpen = ({ peer, connectionState }: Connection, { self, reportOf }: StallReading): boolean =>
@@ -32,9 +33,22 @@ const isHalfOpen = ({ peer, connectionState }: Connection, { self, reportOf }: S
 const lacksWriter = ({ peer }: Connection, { resource, reportOf }: StallReading): boolean =>
   resource.connections.some((one) => one.peerRole === 'Primary' && endTo(reportOf(peer), one.peer)?.isConnected === false)
 
-function isStuck({ resource, isFenced, reportOf }: StallReading, connection: Connection, resync: ResyncProgress | undefined): boolean {
+/**
+ * A resync that is paused while it runs can keep its turn, so that the one from another source waits without a reason. Only a reconnect of
+ * the first ends that. A resync that waits for `max_parallel_resyncs` shows no reason either.
+ */
+function blocksOtherSource(connection: Connection, { resource, hasResyncLimit }: StallReading): boolean {
+  const waitsInVain = ({ volumes }: Connection): boolean =>
+    volumes.some(({ replicationState, resyncSuspended }) => replicationState === 'PausedSyncT' && resyncSuspended === 'no')
+  return (
+    hasResyncLimit !== true && isIn(connection, 'PausedSyncT') && resource.connections.some((one) => one !== connection && waitsInVain(one))
+  )
+}
+
+function isStuck(reading: StallReading, connection: Connection, resync: ResyncProgress | undefined): boolean {
+  const { resource, isFenced, reportOf } = reading
   if (connection.connectionState !== 'Connected' || isDisklessPeer(connection)) return false
-  if (isIn(connection, 'WFBitMapT', 'WFBitMapS')) return true
+  if (isIn(connection, 'WFBitMapT', 'WFBitMapS') || blocksOtherSource(connection, reading)) return true
   const connected = resource.connections.filter(({ connectionState }) => connectionState === 'Connected')
   // A replica that cannot reach the writer stays incomplete after any resync, and a disk stays Consistent while a peer is away.
   const reachesWriter = isAllConnected(resource) || connected.some(({ peerRole }) => peerRole === 'Primary')

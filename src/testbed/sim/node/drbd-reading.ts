@@ -17,6 +17,7 @@ import {
   awaitsConfirmation,
   endTo,
   feedOf,
+  hasBlockedTurn,
   hasDoomedWrite,
   hasQuorum,
   linkedPeer,
@@ -185,7 +186,7 @@ function connectionOf(world: World, mesh: Mesh, side: MeshSide, end: MeshEnd, ea
 
 function replicationOf(side: MeshSide, peer: MeshSide | undefined, isPaused: boolean): PeerVolume['replicationState'] {
   if (!peer) return 'Off'
-  if (side.disk === 'Inconsistent' && peer.disk === 'UpToDate') return isPaused ? 'PausedSyncT' : 'SyncTarget'
+  if (side.disk === 'Inconsistent' && peer.disk === 'UpToDate') return isPaused || hasBlockedTurn(side) ? 'PausedSyncT' : 'SyncTarget'
   if (peer.disk !== 'Inconsistent' || side.disk !== 'UpToDate') return 'Established'
   // A target takes one source at a time.
   return isPaused || (peer.resyncsFrom ?? peer.syncSource ?? side.node) !== side.node ? 'PausedSyncS' : 'SyncSource'

@@ -61,9 +61,15 @@ export function runMeshCommand(mesh: Mesh, side: MeshSide, command: DrbdCommand,
       return true
     }
     case 'pause-resync':
-    case 'resume-resync':
-      if (end) end.isPaused = command.kind === 'pause-resync'
-      return end !== undefined
+    case 'resume-resync': {
+      if (!end) return false
+      end.isPaused = command.kind === 'pause-resync'
+      // Seen on DRBD 9.3.3, if the answers to the target's last requests are late.
+      const target = mesh.hasReconnectRaces === true ? linkedPeer(mesh, side, end) : undefined
+      const back = target && endTo(target, side.node)
+      if (back) back.keepsTurn = end.isPaused && (back.keepsTurn === true || target.resyncsFrom === side.node)
+      return true
+    }
     case 'get-gi':
       return end !== undefined
     case 'reads-off':

@@ -4,6 +4,7 @@ import {
   allowsTwoPrimaries,
   endTo,
   feedOf,
+  hasBlockedTurn,
   hasGap,
   isReadByWriter,
   hasDoomedWrite,
@@ -127,6 +128,7 @@ export function loseEnd(mesh: Mesh, side: MeshSide, end: MeshEnd, events: Pick<M
   end.silentSinceMs = Infinity
   end.isPeerOutdated ||= end.isPeerIncomplete && end.isLocked
   end.isPassedOver = false
+  end.keepsTurn = false
   end.signals = { ...end.signals, returnedInTime: undefined }
   signal(mesh, side, end.isPeerPrimary || meshSideOn(mesh, end.peer)?.part === 'replica' ? 'disturbed' : 'last')
   if (end.isPeerPrimary) loseWriter(mesh, side)
@@ -206,6 +208,7 @@ function meet(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): void {
     end.isSkipped = false
     end.isStranded = false
     end.isFragile = false
+    end.keepsTurn = false
     end.owesReconciliation = false
     end.splitAtMs = Infinity
     end.isGivenUpBy = undefined
@@ -445,7 +448,7 @@ function copyMarked(side: MeshSide, source: MeshSide): void {
 
 /** `pause-sync` at either end stops resyncs in both directions. */
 export const resyncSources = (mesh: Mesh, side: MeshSide): readonly MeshSide[] =>
-  linkedPeers(mesh, side).filter(
+  (hasBlockedTurn(side) ? [] : linkedPeers(mesh, side)).filter(
     (peer) => peer.disk === 'UpToDate' && endTo(side, peer.node)?.isPaused !== true && endTo(peer, side.node)?.isPaused !== true,
   )
 

@@ -27,6 +27,8 @@ export interface MeshEnd {
   isUnread: boolean
   /** `pause-sync`. */
   isPaused?: boolean
+  /** The peer paused its resync to this replica while that ran. No other source gets the turn until it resumes or reconnects. */
+  keepsTurn?: boolean
   /** The writes that this replica has marked for the peer. */
   marks: number
   /** Some of them were set at the loss of the writer, and are only in memory until a connection closes or opens. */
@@ -313,6 +315,8 @@ export function signalOn(mesh: Mesh, side: MeshSide, end: MeshEnd, kind: keyof P
 
 /** The replica lacks a write of the generation that DRBD says it has. */
 export const hasGap = ({ head, claim }: MeshSide): boolean => !contains(head, claim)
+
+export const hasBlockedTurn = ({ ends }: MeshSide): boolean => ends.some((end) => end.keepsTurn === true && end.connection === 'Connected')
 
 /** A diskless writer reads from it, so its data cannot be replaced. */
 export const isReadByWriter = (mesh: Mesh, side: MeshSide): boolean =>
