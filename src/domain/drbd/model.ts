@@ -88,6 +88,8 @@ export interface Signals {
   readonly last?: number
   /** A replica connected, was lost or lost its disk, or some replica lost the Primary. DRBD may clear its marks then. */
   readonly disturbed?: number
+  /** This node or a connected peer gave up the Primary role. */
+  readonly demoted?: number
   /** A resync of every block began, with this node as its target. */
   readonly fullCopyBegan?: number
   /** A resync to this node stopped before its end, and the handshake of a second source had erased what else shows the missing blocks. */

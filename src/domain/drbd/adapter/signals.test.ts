@@ -112,3 +112,10 @@ test('a connection counts as closed by a command only if it was up, and until it
   const closing = ['Disconnecting', 'StandAlone']
   expect([isClosed(...closing), isClosed('Connecting', ...closing), isClosed(...closing, 'Connecting')]).toEqual([true, false, false])
 })
+
+test('a demotion is a signal on its own node and on a connected peer, and a Secondary that connects is not', () => {
+  const peer = (fields: string) => `change connection name:v0a1 peer-node-id:2 ${fields}\n`
+  const demotions = ['change resource name:v0a1 role:Secondary', peer('role:Primary') + peer('role:Secondary')]
+  const connect = peer('connection:Connecting role:Unknown') + peer('connection:Connected role:Secondary')
+  expect([...demotions, connect].map((more) => signalsIn('marked-copy', more)['a1']?.includes('demoted'))).toEqual([true, true, false])
+})

@@ -66,6 +66,7 @@ export class SignalDetector {
       if (verb === 'destroy') this.#resources.delete(name)
       // events2 was restarted, so events may be missing.
       if (verb === 'exists' && isKnown) this.#signal(followed, 'disturbed')
+      if (verb === 'change' && fields.get('role') === 'Secondary') this.#signal(followed, 'demoted')
       const hadNoData = followed.suspended === 'no-data'
       followed.suspended = fields.get('suspended') ?? followed.suspended
       // The next event names the disk that has ended this suspension, in the same change of state.
@@ -136,6 +137,7 @@ export class SignalDetector {
     const [state, role] = [fields.get('connection'), fields.get('role')]
     const isChanged = verb === 'change' && state !== undefined && (state === 'Connected') !== (connection.get('connection') === 'Connected')
     if (isChanged && connection.get('role') === 'Primary') this.#signal(followed, 'disturbed')
+    if (role === 'Secondary' && connection.get('role') === 'Primary') this.#signal(followed, 'demoted')
     if (isChanged && role === 'Primary') followed.newPrimary = peer
     if (isChanged && (state === 'Disconnecting' || state === 'StandAlone')) this.#peerSignal(followed, peer, 'closedWhileUp')
     if (state === 'Connecting') peer.signals = { ...peer.signals, closedWhileUp: undefined }

@@ -82,15 +82,19 @@ describe('a peer is accused', () => {
 
   describe('for marks from its absence', () => {
     const DEMOTED: End = { ...WRITER, peerRole: 'Secondary' }
-    const needIf = (a2: End, fenced: string, fencedAtReturn: readonly string[]) => {
-      const away = withB1({ ...AWAY, outOfSyncKib: 4 }, {}, a2)
-      const awaited = next(away, { previous: withB1(AWAY), isFenced: (node) => node === fenced })
+    const needIf = (a2: End, fencedAtReturn: readonly string[], signals = {}) => {
+      const away = withB1({ ...AWAY, outOfSyncKib: 4 }, { signals }, a2)
+      const awaited = next(away, { previous: withB1(AWAY), isFenced: (node) => node !== 'b1' })
       return need(healthy, { previous: away, isFenced: (node) => fencedAtReturn.includes(node), said }, awaited)
     }
 
-    test('by a fenced node, only if their writer was still Primary and not fenced', () => {
-      const needs = [needIf(DEMOTED, '', ['a1']), needIf(WRITER, 'a2', ['a1']), needIf(WRITER, 'a1', ['a1'])]
-      expect(needs).toEqual([undefined, undefined, 'full'])
+    test('by a fenced node, only if their writer was still Primary, even a fenced one', () => {
+      expect([needIf(DEMOTED, ['a1']), needIf(WRITER, ['a1'])]).toEqual([undefined, 'full'])
+    })
+
+    test('not by a fenced node after a demotion beside a second Primary, unless that preceded the absence', () => {
+      const after = (demoted: number) => needIf(WRITER, ['a1'], { demoted, disturbed: 2 })
+      expect([after(3), after(1)]).toEqual([undefined, 'full'])
     })
 
     test('not for those of a demotion once this replica is suspect or resynced', () => {
@@ -102,7 +106,7 @@ describe('a peer is accused', () => {
     })
 
     test('also for those of a demotion, if this node is not fenced at the return, or the peer is too', () => {
-      expect([[], ['b1'], ['a1', 'b1']].map((fenced) => needIf(DEMOTED, 'a2', fenced))).toEqual(['full', 'full', 'full'])
+      expect([[], ['b1'], ['a1', 'b1']].map((fenced) => needIf(DEMOTED, fenced))).toEqual(['full', 'full', 'full'])
     })
   })
 

@@ -236,7 +236,7 @@ const isVerifying = ({ volumes }: Connection): boolean => volumes.some(({ replic
 
 /** Which writes the peer has missed since the previous reading. */
 function missedWrites(connection: Connection, reading: RepairReading): 'acknowledged' | 'unshared' | undefined {
-  const { resource, previous, isTakenOver, isFenced } = reading
+  const { resource, previous, isTakenOver } = reading
   if (isWrittenAround(resource, connection)) return 'acknowledged'
   const isOutdated = isSkippedPeer(connection)
   if ((connection.connectionState === 'Connected' && !isOutdated) || hasDisk(connection, 'Inconsistent')) return undefined
@@ -245,8 +245,9 @@ function missedWrites(connection: Connection, reading: RepairReading): 'acknowle
   if (isTakenOver(connection.peer)) return 'acknowledged'
   // A frozen Primary with a disk marks its own hanging writes, and sends them again.
   if (!hasWriterWithoutDisk(reading)) return undefined
-  // A writer may learn of its fence before this node does. DRBD shows its new role before the marks of its demotion.
-  return isOutdated || resource.connections.some((one) => isWriterWithoutDisk(one) && !isFenced(one.peer)) ? 'acknowledged' : 'unshared'
+  // In a migration, a demotion leaves a second Primary. A reading can also show the marks of a demotion beside the former role.
+  const { demoted = 0, disturbed = 0 } = resource.signals ?? {}
+  return isOutdated || (resource.connections.some(isWriterWithoutDisk) && demoted <= disturbed) ? 'acknowledged' : 'unshared'
 }
 
 /** A Primary that waits to send its bitmap only marks its writes. If that hangs, a reconnect can erase the marks. */

@@ -423,6 +423,7 @@ export function closeMesh(mesh: Mesh, node: number, reaches = (_peer: number): b
     const end = reaches(peer.node) ? endTo(peer, node) : undefined
     if (end) end.isPeerPrimary = false
   }
+  if (side.isPrimary) for (const one of [side, ...linkedPeers(mesh, side)]) signal(mesh, one, 'demoted')
   mesh.changes += 1
   side.isPrimary = false
   side.isFrozen = false
