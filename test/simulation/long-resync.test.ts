@@ -173,6 +173,20 @@ describe('with three replicas, a VM on a resync target', () => {
   })
 })
 
+test('a disk that is replaced while its VM is frozen is copied again, because DRBD skips the pending write', async () => {
+  const site = await siteOf([{ home: 'a2', replicas: ['a1', 'b1', 'b2'] }], { paths: 2, hasReconnectRaces: true, fullCopyMs: 40_000 })
+  site.apply({ kind: 'cut', from: 'a2', to: 'b2', isOneWay: false, path: STORAGE_PATH })
+  await site.wait(3_000)
+  for (const how of ['disk-fails', 'disk-replaced'] as const) site.apply({ kind: 'storage', target: 'b1', how })
+  const incomplete = () =>
+    site.world.volumes[0]?.sides.filter((side) => side.part === 'replica' && (hasGap(side) || side.isCutShort)).length
+  const before = incomplete()
+  await site.wait(500)
+  site.apply({ kind: 'heal' })
+  await site.wait(180_000)
+  expect([before, incomplete(), site.suspects, site.harm([]).violations]).toEqual([1, 0, [], []])
+})
+
 test('a resync continues from another source if the first one pauses it and keeps its turn', async () => {
   const site = await siteOf([{ home: 'b2', replicas: ['a1', 'a2', 'b1'] }], { hasReconnectRaces: true })
   await replaceDisk(site, 'b1')

@@ -90,15 +90,6 @@ test('replicas differ in a write that was never acknowledged after a blackout du
   expect(site.harm([])).toMatchObject({ violations: [], down: 0 })
 })
 
-test('a disk that is replaced while its VM is frozen lacks a write, without a suspicion', async () => {
-  const site = await siteOf({ volumes: [{ home: 'a2', replicas: ['a1', 'b1', 'b2'] }] })
-  await cutStorage(site, 'a2', 'b2', 3_000)
-  for (const how of ['disk-fails', 'disk-replaced'] as const) site.apply({ kind: 'storage', target: 'b1', how })
-  site.apply({ kind: 'heal' })
-  await site.wait(120_000)
-  expect([staleReaders(site), site.suspects]).toEqual([['vm0'], []])
-})
-
 test('a VM stays frozen after a short cut until its migration to a node with a replica ends', async () => {
   const site = await siteOf({ volumes: [{ home: 'a1', replicas: ['a2', 'b1'] }] })
   const [volume] = site.world.volumes as [Mesh]

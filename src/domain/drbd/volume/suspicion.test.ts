@@ -53,6 +53,15 @@ describe('a replica becomes suspect', () => {
     expect(kinds).toEqual(['full', undefined, undefined])
   })
 
+  test('in full if its disk is replaced while the writer is frozen, unlike a copy that follows a connect or a suspicion', () => {
+    const signals = { fullCopyBegan: 1, last: 1 }
+    const copied = volumeWith({ a1: { replicationState: 'SyncTarget' }, a2: WRITER }, { disk: 'Inconsistent', signals })
+    const after = (isFrozen: boolean, a1: End = {}, before?: Suspicion) =>
+      next(before, copied, { previous: volumeWith({ a1, a2: WRITER }), said: { a2: { isFrozen } } })
+    const kinds = [after(true), after(false), after(true, AWAY), after(true, {}, { kind: 'full' })]
+    expect(kinds).toEqual(['full', undefined, undefined, 'copying'])
+  })
+
   test('if it returns from its fence with writes that no survivor has, and no resync follows', () => {
     const previous = volumeWith({ a1: { ...AWAY, outOfSyncKib: 8 } })
     const back = (a1: End, fenced = 'b1') => next(undefined, volumeWith({ a1 }), { previous, isFenced: (node) => node === fenced })

@@ -18,6 +18,7 @@
  *   none, marks    a peer accuses it, and marks do not cover the fault                   full
  *   any            DRBD resyncs it from a suspect replica                                full
  *   any            its source is Outdated, and it reaches a diskless Primary             full
+ *   none           its disk is replaced while the writer is frozen                       full
  *   marks          a disturbance                                                         full
  *   marks          the writer was frozen for as long as it did not reach this replica    none
  *   marks          no end has shown a mark for `SUSPICION_SETTLE_MS`                     none
@@ -35,6 +36,7 @@ import {
   connectionTo,
   hasDisk,
   isComplete,
+  isConnectedTo,
   isConnectedUpToDate,
   isDiskless,
   isDisklessPeer,
@@ -104,7 +106,7 @@ export function nextSuspicion(
   const isCopiedFrom = (one: Connection): boolean =>
     isNew(one.signals?.resyncedFrom, reading) ||
     (before?.kind === 'copying' && one.volumes.some(({ replicationState }) => replicationState === 'SyncTarget') && markedKib(one) > 0)
-  if (resource.connections.some((one) => isCopiedFrom(one) && isSuspect(one.peer)) || mayLosePendingWrites(resource)) return FULL
+  if (resource.connections.some((one) => isCopiedFrom(one) && isSuspect(one.peer)) || mayLosePendingWrites(before, reading)) return FULL
   const copied = resource.signals?.fullCopyBegan
   const abandoned = resource.signals?.resyncAbandoned
   if (isNew(abandoned, reading) && abandoned > (copied ?? 0)) return FULL
@@ -131,9 +133,20 @@ export function nextSuspicion(
   }
 }
 
-/** DRBD outdates a source that does not reach the writer, and continues the resync. The writer's pending writes later reach only the source. */
-const mayLosePendingWrites = ({ connections }: Resource): boolean =>
-  connections.some(isWriterWithoutDisk) && connections.some((one) => isIn(one, 'SyncTarget') && hasDisk(one, 'Outdated'))
+/** Whether the resync to this replica may leave out the writes that a frozen writer has not completed. */
+function mayLosePendingWrites(before: Suspicion | undefined, reading: RepairReading): boolean {
+  const { resource, previous, reportOf } = reading
+  const { connections, signals } = resource
+  // DRBD outdates a source that does not reach the writer, and continues the resync. Those writes later reach only the source.
+  if (connections.some(isWriterWithoutDisk) && connections.some((one) => isIn(one, 'SyncTarget') && hasDisk(one, 'Outdated'))) return true
+  // A full copy that follows neither a suspicion nor a connect fills a new disk. DRBD skips the blocks of writes that reached the old one.
+  if (before !== undefined || previous === undefined || !isNew(signals?.fullCopyBegan, reading)) return false
+  const connected = connections.filter(({ connectionState }) => connectionState === 'Connected')
+  return (
+    connected.every(({ peer }) => isConnectedTo(previous, peer)) &&
+    connected.some(({ peer, peerRole }) => peerRole === 'Primary' && reportOf(peer)?.ends[0]?.isFrozen === true)
+  )
+}
 
 /** The disk is Outdated for a moment before it becomes Inconsistent, and drbdsetup reads it before the connections. */
 const isBeingCopied = (resource: Resource): boolean =>
