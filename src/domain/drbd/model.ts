@@ -92,6 +92,8 @@ export interface Signals {
   readonly demoted?: number
   /** A resync of every block began, with this node as its target. */
   readonly fullCopyBegan?: number
+  /** That resync fills a disk which was attached while a peer was Primary. */
+  readonly diskReplaced?: number
   /** A resync to this node stopped before its end, and the handshake of a second source had erased what else shows the missing blocks. */
   readonly resyncAbandoned?: number
 }

@@ -119,3 +119,16 @@ test('a demotion is a signal on its own node and on a connected peer, and a Seco
   const connect = peer('connection:Connecting role:Unknown') + peer('connection:Connected role:Secondary')
   expect([...demotions, connect].map((more) => signalsIn('marked-copy', more)['a1']?.includes('demoted'))).toEqual([true, true, false])
 })
+
+test('a full copy fills a replaced disk only if that was attached beside a Primary, and was not UpToDate since', () => {
+  const isReplaced = (role: string, ...disks: readonly string[]) => {
+    const events = [
+      `connection name:v0a1 peer-node-id:2 role:${role}`,
+      ...['Diskless', 'Attaching', ...disks].map((disk) => `device name:v0a1 volume:0 disk:${disk}`),
+      'peer-device name:v0a1 peer-node-id:1 volume:0 replication:StartingSyncT',
+    ]
+    return signalsIn('marked-copy', events.map((event) => `change ${event}\n`).join(''))['a1']?.includes('diskReplaced')
+  }
+  const cases = [isReplaced('Primary', 'Inconsistent'), isReplaced('Secondary', 'Inconsistent'), isReplaced('Primary', 'UpToDate')]
+  expect(cases).toEqual([true, false, false])
+})

@@ -25,6 +25,8 @@ interface Followed {
   suspended?: string | undefined
   /** A resync has run to its end since a replica last connected. Its target stays Inconsistent until it reaches the writer. */
   hasResynced?: boolean
+  /** Its disk was attached while a peer was Primary, and has not been UpToDate since. */
+  isAttachedInUse?: boolean
 }
 
 const PEER_DEVICE_FIELDS: ReadonlySet<string> = new Set(['replication', 'peer-disk', 'resync-suspended', 'out-of-sync'])
@@ -127,6 +129,9 @@ export class SignalDetector {
     const [was, disk] = [known.get('disk'), fields.get('disk')]
     if (newPrimary && isBehind(was) && disk === 'UpToDate') this.#rise(followed, newPrimary, 'raisedOwnDisk', was)
     if (isDetaching(was, disk)) this.#signal(followed, 'disturbed')
+    if (was === 'Diskless' && disk !== undefined)
+      followed.isAttachedInUse = [...followed.peers.values()].some(({ connection }) => connection.get('role') === 'Primary')
+    if (disk === 'UpToDate') followed.isAttachedInUse = false
     // The other volumes of the resource follow.
     followed.newPrimary = newPrimary
     for (const [key, value] of fields) if (key === 'disk' || key === 'size') known.set(key, value)
@@ -173,6 +178,8 @@ export class SignalDetector {
     if ([...peer.devices.values()].every((device) => device.has('is-copied'))) {
       for (const device of peer.devices.values()) device.delete('is-copied')
       this.#signal(followed, 'fullCopyBegan')
+      if (followed.isAttachedInUse === true) this.#signal(followed, 'diskReplaced')
+      followed.isAttachedInUse = false
     }
     this.#followSources(followed, known, fields)
     for (const [key, value] of fields) if (PEER_DEVICE_FIELDS.has(key)) known.set(key, value)

@@ -56,3 +56,22 @@ test('a peer that returns is not accused of a missing resync before the events o
   }
   expect([needAfter(1), needAfter(0)]).toEqual([undefined, 'full'])
 })
+
+test('marks for an absent replica count as missed writes again three seconds after a demotion', () => {
+  const isAwaitedAfter = (nowMs: number) => {
+    const volumes = volumesOf()
+    const volume = volumes.named('pvc-1')
+    for (const [outOfSyncKib, atMs] of [
+      [0, 0],
+      [4, nowMs],
+    ] as const) {
+      const resource = volumeWith({ a1: { ...AWAY, outOfSyncKib }, a2: WRITER }, { signals: { demoted: 1, last: 1 } })
+      reviewRepair(Object.assign(volume, { resource }), volumes, {
+        ...repairReading('b1', resource, { nowMs: atMs }),
+        isApprovedOver: () => false,
+      })
+    }
+    return volume.saved.awaitingResync?.has('a1') === true
+  }
+  expect([isAwaitedAfter(2_999), isAwaitedAfter(3_000)]).toEqual([false, true])
+})

@@ -1,6 +1,7 @@
 /** Applies the rules for suspect replicas to one reading of a volume. Adapter shell. */
 import { type Connection, isSameData, isDisklessPeer } from '../model.ts'
 import { isCurrentReplica } from '../../../consensus/wire/storage-report.ts'
+import { SUSPICION_SETTLE_MS } from '../times.ts'
 import {
   type AccusationReading,
   accusedInFull,
@@ -15,13 +16,13 @@ import { nextProgress } from '../volume/resync-progress.ts'
 import type { SavedVolume } from '../volume/saved-volume.ts'
 import { nextDiffering, nextStalls } from '../volume/stalls.ts'
 import { repairAsJson } from '../volume/state-file-repair.ts'
-import { accusationIn, endTo, nextSuspicion } from '../volume/suspicion.ts'
+import { accusationIn, endTo, isNew, nextSuspicion } from '../volume/suspicion.ts'
 import type { UpVolume } from './volume.ts'
 import type { Volumes } from './volumes.ts'
 
 export type RepairFacts = Omit<
   AccusationReading,
-  'resource' | 'previous' | 'isSuspect' | 'isChosenOver' | 'isRemembered' | 'isDiffering'
+  'resource' | 'previous' | 'isSuspect' | 'isChosenOver' | 'isRemembered' | 'isDiffering' | 'isJustDemoted'
 > & {
   /** Whether an operator has accepted this replica for the present fence of that peer. */
   readonly isApprovedOver: (peer: string) => boolean
@@ -46,6 +47,7 @@ export function reviewRepair(volume: UpVolume, volumes: Volumes, facts: RepairFa
     nowMs,
     true,
   )
+  if (isNew(resource.signals?.demoted, { previous })) volume.demotedAtMs = nowMs
   const reading = {
     self,
     reportOf,
@@ -62,6 +64,7 @@ export function reviewRepair(volume: UpVolume, volumes: Volumes, facts: RepairFa
       overruled.includes(peer) || (known?.get(peer)?.isChosen === true && endTo(reportOf(peer), self)?.repair?.isChosen !== true),
     isRemembered: (peer: string) => saved.memory?.has(peer) === true,
     isDiffering: saved.differing !== undefined,
+    isJustDemoted: nowMs - volume.demotedAtMs < SUSPICION_SETTLE_MS,
   }
   const { mirrors, leftOut } = nextMirrors(saved.mirrors, reading, lastWriting)
   const { keepers, forgotten } = nextKeepers(saved.keepers, reading)

@@ -82,9 +82,9 @@ describe('a peer is accused', () => {
 
   describe('for marks from its absence', () => {
     const DEMOTED: End = { ...WRITER, peerRole: 'Secondary' }
-    const needIf = (a2: End, fencedAtReturn: readonly string[], signals = {}) => {
-      const away = withB1({ ...AWAY, outOfSyncKib: 4 }, { signals }, a2)
-      const awaited = next(away, { previous: withB1(AWAY), isFenced: (node) => node !== 'b1' })
+    const needIf = (a2: End, fencedAtReturn: readonly string[], isJustDemoted = false) => {
+      const away = withB1({ ...AWAY, outOfSyncKib: 4 }, {}, a2)
+      const awaited = next(away, { previous: withB1(AWAY), isFenced: (node) => node !== 'b1', isJustDemoted })
       return need(healthy, { previous: away, isFenced: (node) => fencedAtReturn.includes(node), said }, awaited)
     }
 
@@ -92,9 +92,8 @@ describe('a peer is accused', () => {
       expect([needIf(DEMOTED, ['a1']), needIf(WRITER, ['a1'])]).toEqual([undefined, 'full'])
     })
 
-    test('not by a fenced node after a demotion beside a second Primary, unless that preceded the absence', () => {
-      const after = (demoted: number) => needIf(WRITER, ['a1'], { demoted, disturbed: 2 })
-      expect([after(3), after(1)]).toEqual([undefined, 'full'])
+    test('not by a fenced node just after a demotion beside a second Primary', () => {
+      expect(needIf(WRITER, ['a1'], true)).toBeUndefined()
     })
 
     test('not for those of a demotion once this replica is suspect or resynced', () => {

@@ -57,6 +57,8 @@ export interface Accusations {
 export interface AccusationReading extends RepairReading {
   /** This node's own replica is suspect. */
   readonly isSuspect: boolean
+  /** This node or a peer gave up the Primary role a moment ago, so DRBD may still mark the writes that hung. */
+  readonly isJustDemoted: boolean
   /** The peer has, or may still have, a replica of the volume. */
   readonly isRemembered: (peer: string) => boolean
   /** Identifies the state directory of a member. */
@@ -235,7 +237,7 @@ function hasGainedMarks(connection: Connection, reading: RepairReading, isAway =
 const isVerifying = ({ volumes }: Connection): boolean => volumes.some(({ replicationState }) => replicationState.startsWith('Verify'))
 
 /** Which writes the peer has missed since the previous reading. */
-function missedWrites(connection: Connection, reading: RepairReading): 'acknowledged' | 'unshared' | undefined {
+function missedWrites(connection: Connection, reading: AccusationReading): 'acknowledged' | 'unshared' | undefined {
   const { resource, previous, isTakenOver } = reading
   if (isWrittenAround(resource, connection)) return 'acknowledged'
   const isOutdated = isSkippedPeer(connection)
@@ -246,8 +248,7 @@ function missedWrites(connection: Connection, reading: RepairReading): 'acknowle
   // A frozen Primary with a disk marks its own hanging writes, and sends them again.
   if (!hasWriterWithoutDisk(reading)) return undefined
   // In a migration, a demotion leaves a second Primary. A reading can also show the marks of a demotion beside the former role.
-  const { demoted = 0, disturbed = 0 } = resource.signals ?? {}
-  return isOutdated || (resource.connections.some(isWriterWithoutDisk) && demoted <= disturbed) ? 'acknowledged' : 'unshared'
+  return isOutdated || (resource.connections.some(isWriterWithoutDisk) && !reading.isJustDemoted) ? 'acknowledged' : 'unshared'
 }
 
 /** A Primary that waits to send its bitmap only marks its writes. If that hangs, a reconnect can erase the marks. */

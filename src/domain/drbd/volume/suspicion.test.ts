@@ -53,13 +53,12 @@ describe('a replica becomes suspect', () => {
     expect(kinds).toEqual(['full', undefined, undefined])
   })
 
-  test('in full if its disk is replaced while the writer is frozen, unlike a copy that follows a connect or a suspicion', () => {
-    const signals = { fullCopyBegan: 1, last: 1 }
-    const copied = volumeWith({ a1: { replicationState: 'SyncTarget' }, a2: WRITER }, { disk: 'Inconsistent', signals })
-    const after = (isFrozen: boolean, a1: End = {}, before?: Suspicion) =>
-      next(before, copied, { previous: volumeWith({ a1, a2: WRITER }), said: { a2: { isFrozen } } })
-    const kinds = [after(true), after(false), after(true, AWAY), after(true, {}, { kind: 'full' })]
-    expect(kinds).toEqual(['full', undefined, undefined, 'copying'])
+  test('in full if its disk is replaced, unless the writer reports that it is not frozen', () => {
+    const after = (said: Said, before?: Suspicion, signals: Resource['signals'] = { fullCopyBegan: 1, diskReplaced: 2, last: 2 }) =>
+      next(before, volumeWith({ a1: { replicationState: 'SyncTarget' }, a2: WRITER }, { disk: 'Inconsistent', signals }), { said })
+    const frozen = { a2: { isFrozen: true } }
+    expect([after(frozen), after({}), after(frozen, full), after(clean)]).toEqual(['full', 'full', 'full', undefined])
+    expect(after(frozen, undefined, { fullCopyBegan: 1, last: 1 })).toBeUndefined()
   })
 
   test('if it returns from its fence with writes that no survivor has, and no resync follows', () => {

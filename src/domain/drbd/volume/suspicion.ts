@@ -18,7 +18,7 @@
  *   none, marks    a peer accuses it, and marks do not cover the fault                   full
  *   any            DRBD resyncs it from a suspect replica                                full
  *   any            its source is Outdated, and it reaches a diskless Primary             full
- *   none           its disk is replaced while the writer is frozen                       full
+ *   any            its disk is replaced while the writer is frozen                       full
  *   marks          a disturbance                                                         full
  *   marks          the writer was frozen for as long as it did not reach this replica    none
  *   marks          no end has shown a mark for `SUSPICION_SETTLE_MS`                     none
@@ -36,7 +36,6 @@ import {
   connectionTo,
   hasDisk,
   isComplete,
-  isConnectedTo,
   isConnectedUpToDate,
   isDiskless,
   isDisklessPeer,
@@ -81,7 +80,7 @@ export interface RepairReading {
 }
 
 /** Whether this signal came after the previous review. */
-export const isNew = (signal: number | undefined, { previous }: RepairReading): signal is number =>
+export const isNew = (signal: number | undefined, { previous }: Pick<RepairReading, 'previous'>): signal is number =>
   signal !== undefined && signal > (previous?.signals?.last ?? 0)
 
 export const isDisturbedAfter = (signal: number, { resource }: RepairReading): boolean => (resource.signals?.disturbed ?? 0) > signal
@@ -106,7 +105,7 @@ export function nextSuspicion(
   const isCopiedFrom = (one: Connection): boolean =>
     isNew(one.signals?.resyncedFrom, reading) ||
     (before?.kind === 'copying' && one.volumes.some(({ replicationState }) => replicationState === 'SyncTarget') && markedKib(one) > 0)
-  if (resource.connections.some((one) => isCopiedFrom(one) && isSuspect(one.peer)) || mayLosePendingWrites(before, reading)) return FULL
+  if (resource.connections.some((one) => isCopiedFrom(one) && isSuspect(one.peer)) || mayLosePendingWrites(reading)) return FULL
   const copied = resource.signals?.fullCopyBegan
   const abandoned = resource.signals?.resyncAbandoned
   if (isNew(abandoned, reading) && abandoned > (copied ?? 0)) return FULL
@@ -134,18 +133,14 @@ export function nextSuspicion(
 }
 
 /** Whether the resync to this replica may leave out the writes that a frozen writer has not completed. */
-function mayLosePendingWrites(before: Suspicion | undefined, reading: RepairReading): boolean {
-  const { resource, previous, reportOf } = reading
-  const { connections, signals } = resource
+function mayLosePendingWrites(reading: RepairReading): boolean {
+  const { connections, signals } = reading.resource
+  const mayBeFrozen = ({ peer, peerRole }: Connection): boolean =>
+    peerRole === 'Primary' && reading.reportOf(peer)?.ends[0]?.isFrozen !== false
+  // At the thaw, DRBD clears the marks of those that had reached the old disk.
+  if (isNew(signals?.diskReplaced, reading) && connections.some(mayBeFrozen)) return true
   // DRBD outdates a source that does not reach the writer, and continues the resync. Those writes later reach only the source.
-  if (connections.some(isWriterWithoutDisk) && connections.some((one) => isIn(one, 'SyncTarget') && hasDisk(one, 'Outdated'))) return true
-  // A full copy that follows neither a suspicion nor a connect fills a new disk. DRBD skips the blocks of writes that reached the old one.
-  if (before !== undefined || previous === undefined || !isNew(signals?.fullCopyBegan, reading)) return false
-  const connected = connections.filter(({ connectionState }) => connectionState === 'Connected')
-  return (
-    connected.every(({ peer }) => isConnectedTo(previous, peer)) &&
-    connected.some(({ peer, peerRole }) => peerRole === 'Primary' && reportOf(peer)?.ends[0]?.isFrozen === true)
-  )
+  return connections.some(isWriterWithoutDisk) && connections.some((one) => isIn(one, 'SyncTarget') && hasDisk(one, 'Outdated'))
 }
 
 /** The disk is Outdated for a moment before it becomes Inconsistent, and drbdsetup reads it before the connections. */

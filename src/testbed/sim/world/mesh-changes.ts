@@ -238,6 +238,7 @@ export function copyAnew(mesh: Mesh, node: number, untilMs: number): void {
 export function replaceDisk(mesh: Mesh, side: MeshSide, untilMs: number): void {
   copyAnew(mesh, side.node, untilMs)
   side.isCutShort = mesh.hasReconnectRaces === true && side.hasPendingWrite === true
+  side.isReplacedInUse = side.isUp && linkedPeers(mesh, side).some(({ isPrimary }) => isPrimary)
 }
 
 function becomeTarget(mesh: Mesh, side: MeshSide, untilMs: number): void {

@@ -477,7 +477,8 @@ function changeDisk(mesh: Mesh, side: MeshSide, events: MeshEvents): void {
       signalOn(mesh, source, back, 'resyncedTo')
     }
     if (source && side.isCopyDue === true) signal(mesh, side, 'fullCopyBegan')
-    if (source) side.isCopyDue = false
+    if (source && side.isReplacedInUse === true) signal(mesh, side, 'diskReplaced')
+    if (source) side.isCopyDue = side.isReplacedInUse = false
     if (side.resyncsFrom !== source?.node) mesh.changes += 1
     side.resyncsFrom = source?.node
     if (source) side.sourceClaim = source.claim

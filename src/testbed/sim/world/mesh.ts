@@ -112,6 +112,8 @@ export interface MeshSide {
   isCutShort?: boolean
   /** Its next resync copies every block. */
   isCopyDue?: boolean
+  /** That is because it got a new disk while a peer was Primary. */
+  isReplacedInUse?: boolean
   /** Its resync has begun, from this peer. */
   resyncsFrom?: number | undefined
   /** The data generation of its last source. The target of a full copy shares it. */
