@@ -139,6 +139,17 @@ describe('the peers of a node that consents', () => {
     expect(prepare).toMatchObject({ proposal: { epoch: 1, cause: { kind: 'no-op' } } })
     expect(prepare?.kind === 'prepare' && memberOf(prepare.proposal, b1)?.standing).toBe('voting')
   })
+
+  it('choose a no-op epoch for a node that has tainted itself for the next epoch, and was never fenced', () => {
+    const causeFor = (epoch: number) => {
+      const made = listening()
+      made.give({ kind: 'tainted', epoch }, 10_050)
+      made.give({ kind: 'tick' }, 10_100)
+      const [prepare] = sent(made.effects, 'prepare')
+      return prepare?.kind === 'prepare' ? prepare.proposal.cause.kind : undefined
+    }
+    expect([0, 1, 2].map(causeFor)).toEqual([undefined, 'no-op', undefined])
+  })
 })
 
 it('a node agrees to its own fence only after a kill for that epoch', () => {

@@ -163,6 +163,8 @@ export interface ProcessState {
   awakeSinceMs: number
   /** When this node last dropped packets that it had received; -Infinity: never. */
   droppedAtMs: number
+  /** The epoch in the fence taint that this node last had. */
+  taintEpoch?: number
   /** When this node, a peer or the witness was last seen waiting for its disk. */
   slowSaveAtMs: number
   readonly contacts: Map<NodeId, Contact>

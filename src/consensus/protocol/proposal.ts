@@ -128,8 +128,9 @@ function nextProposal(state: State, now: Membership, silent: Suspects, nowMs: nu
   )
 }
 
-/** A node that consented but stays needs a new epoch to run again, so propose a no-op. */
+/** A node that meant to leave but stays needs a new epoch: to run again after its consent, and to lose the taint that it has set. */
 const stayProposal = (state: State, now: Membership): Membership | undefined =>
+  state.process.taintEpoch === now.epoch + 1 ||
   now.members.some(({ node, standing }) => standing !== 'fenced' && isStaying(state, now, node))
     ? nextEpoch(now, { cause: { kind: 'no-op' } })
     : undefined

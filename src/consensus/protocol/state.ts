@@ -154,6 +154,8 @@ export type Input =
   | { readonly kind: 'copied'; readonly node: NodeId; readonly incarnation: Incarnation }
   /** The room in this node's label, reported while the node may be moved. */
   | { readonly kind: 'room'; readonly room: Room }
+  /** The epoch in the fence taint that this node has. */
+  | { readonly kind: 'tainted'; readonly epoch: number }
   /** The kernel dropped packets for this agent since it was asked last, as its receive queue was full. */
   | { readonly kind: 'dropped' }
   | { readonly kind: 'watchdog'; readonly timeoutMs: number | undefined }

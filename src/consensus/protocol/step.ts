@@ -81,6 +81,9 @@ function take(state: State, out: Outbox, input: Input, nowMs: number): void {
     case 'room':
       state.self = { ...state.self, room: input.room }
       break
+    case 'tainted':
+      state.process.taintEpoch = input.epoch
+      break
     case 'dropped':
       state.process.droppedAtMs = nowMs
       break

@@ -102,15 +102,16 @@ export class Introduction {
   }
 
   async #publish(more: Pick<AgentIdentity, 'rollCall'> = {}): Promise<void> {
-    const { client, state, nowMs } = this.#env
+    const { client, state, feed, nowMs } = this.#env
     const { version, leftoverBootGuard } = this.#installation
     const published = this.#published
     const identity = { ...identityOf(state(), version), ...this.#raiseTime(), ...(leftoverBootGuard && { leftoverBootGuard }), ...more }
     const isPressing = published?.cluster === undefined || published.permittedIn !== identity.permittedIn
     const mayWait = !isPressing && nowMs() - state().epoch.learnedAtMs < PUBLISH_EPOCH_AFTER_MS
     if (mayWait || JSON.stringify(identity) === JSON.stringify(published)) return
-    await publishIdentity(client, state().self.node, identity)
+    const taintEpoch = fencedEpoch((await publishIdentity(client, state().self.node, identity)).taints)
     this.#published = identity
+    if (taintEpoch !== undefined) feed({ kind: 'tainted', epoch: taintEpoch })
   }
 
   /** Converts the time once, so that the identity does not change with each reading of the two clocks. */

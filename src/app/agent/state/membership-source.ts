@@ -113,11 +113,13 @@ export async function readRoom({ client, configuration: { node, cluster } }: Pic
   return room(value)
 }
 
-export async function publishIdentity(client: KubeClient, node: NodeId, identity: AgentIdentity): Promise<void> {
+/** @returns the Node as it was before. */
+export async function publishIdentity(client: KubeClient, node: NodeId, identity: AgentIdentity): Promise<NodeView> {
   const view = await readNode(client, node)
   const text = JSON.stringify({ ...identity, permittedIn: identity.permittedIn ?? agentsOn([view])[0]?.permittedIn })
-  if (view.annotations[AGENT_ANNOTATION] === text) return
-  await client.patchMerge(paths.node(node), { metadata: { annotations: { [AGENT_ANNOTATION]: text } } })
+  if (view.annotations[AGENT_ANNOTATION] !== text)
+    await client.patchMerge(paths.node(node), { metadata: { annotations: { [AGENT_ANNOTATION]: text } } })
+  return view
 }
 
 /** Withdraws the exit that an earlier agent announced. An inert agent does that, because it has paused the workloads and cannot send heartbeats. */
