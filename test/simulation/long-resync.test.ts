@@ -418,6 +418,18 @@ test('a diskless VM starts after a shutdown of all its nodes, although one repli
   expect([site.isResyncing, site.harm([])]).toMatchObject([true, { violations: [], down: 0 }])
 })
 
+test('a VM starts on one of two targets whose source was promoted after a blackout, while a dead node is still in the volume', async () => {
+  const site = await siteOf([{ home: 'a2', replicas: ['a1', 'a2', 'b1', 'b2'] }], { hasReconnectRaces: true })
+  for (const target of ['a2', 'b1']) await replaceDisk(site, target)
+  site.apply({ kind: 'power-off', target: 'b2' })
+  await site.wait(40_000)
+  const taken = () => site.world.counts.get('drbd take') ?? 0
+  const before = taken()
+  for (const kind of ['power-off', 'power-on'] as const) for (const target of ['a', 'b1']) site.apply({ kind, target })
+  await site.wait(90_000)
+  expect([taken() - before, site.writers, site.harm([]).violations]).toEqual([1, ['a2'], []])
+})
+
 test('a VM continues if a node is lost just after its replica has reconnected to the other one', async () => {
   const site = await siteOf([{ home: 'a2', replicas: ['a1', 'b1'] }], { paths: 2 })
   const [mesh] = site.world.volumes as [Mesh]

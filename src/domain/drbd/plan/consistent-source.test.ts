@@ -4,7 +4,7 @@ import { AWAY, type End, volumeWith, WRITER } from '../../../../test/support/rep
 import { remembered } from '../../../../test/support/survivor-views.ts'
 import { MAX_CONSISTENT_SOURCE_MS, STALLED_AFTER_MS } from '../times.ts'
 import type { PeerMemory } from '../volume/memory.ts'
-import { planConsistentSource } from './consistent-source.ts'
+import { planConsistentSource, planPromotedSource } from './consistent-source.ts'
 
 interface Case {
   readonly disk?: 'UpToDate' | 'Consistent'
@@ -47,4 +47,11 @@ test.each<[string, Case]>([
   ['the lost node was not writing', { writer: { primaryInEpoch: undefined } }],
 ])('nothing is disconnected if %s', (_, given) => {
   expect(commandFor(given)).toBeUndefined()
+})
+
+test('a promoted source reconnects a target that was connected before, unless a VM uses that one', () => {
+  const kindFor = (connectedAtMs: number, promotedAtMs: number | undefined, a1 = TARGET) =>
+    planPromotedSource(volumeWith({ a1 }), remembered(['a1'], { lostAtMs: undefined, connectedAtMs }), promotedAtMs)?.command.kind
+  const kinds = [kindFor(0, 5), kindFor(6, 5), kindFor(0, undefined), kindFor(0, 5, {}), kindFor(0, 5, { ...TARGET, peerRole: 'Primary' })]
+  expect(kinds).toEqual(['disconnect-force', undefined, undefined, undefined, undefined])
 })

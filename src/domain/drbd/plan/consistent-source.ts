@@ -1,15 +1,16 @@
 /**
- * Lets a resync source become UpToDate again after the loss of its Primary (docs/protocol/suspect-replicas.md, "Stalled resyncs"). Pure.
- *
- * DRBD 9.3.3 calls it Consistent until it has begun a new resync to each connected replica, or that connection has ended. A resync that
- * is running already would so delay a failover, or the return of the writer, for hours.
+ * Reconnects the targets of a resync source that is Consistent, or was so (docs/protocol/suspect-replicas.md, "Stalled resyncs"). Pure.
+ * The agent connects each target again (connections.ts), and ends each connection only once.
  */
 import type { NextStep } from '../commands.ts'
-import { type Connection, hasDisk, isConsistent, type Resource } from '../model.ts'
+import { type Connection, hasDisk, isConsistent, isIncompletePeer, type Resource } from '../model.ts'
 import { MAX_CONSISTENT_SOURCE_MS, STALLED_AFTER_MS } from '../times.ts'
 import type { ReplicaMemory } from '../volume/memory.ts'
 
-/** The agent connects the target again (connections.ts). Each connection is ended only once. */
+/**
+ * After the loss of its Primary, DRBD 9.3.3 calls a source Consistent until it has begun a new resync to each connected replica, or that
+ * connection has ended. A resync that is running already would so delay a failover, or the return of the writer, for hours.
+ */
 export function planConsistentSource(
   resource: Resource,
   memory: ReplicaMemory | undefined,
@@ -36,5 +37,28 @@ export function planConsistentSource(
     kind: 'run',
     command: { kind: 'disconnect-force', resource: resource.name, peer, peerNodeId },
     why: `DRBD keeps this replica Consistent until its resync to ${peer} stops`,
+  }
+}
+
+/**
+ * A resync that began while its source was Consistent survives the promotion of that source. But DRBD 9.3.3 closes its connection when a VM
+ * opens the target, which leaves that VM without data. A new handshake prevents that.
+ * @param promotedAtMs when this agent last promoted the Consistent disk
+ */
+export function planPromotedSource(
+  { name, role, connections }: Resource,
+  memory: ReplicaMemory | undefined,
+  promotedAtMs: number | undefined,
+): Extract<NextStep, { kind: 'run' }> | undefined {
+  if (role !== 'Secondary' || promotedAtMs === undefined) return undefined
+  const target = connections.find(
+    (one) => isIncompletePeer(one) && one.peerRole === 'Secondary' && (memory?.get(one.peer)?.connectedAtMs ?? Infinity) <= promotedAtMs,
+  )
+  if (target === undefined) return undefined
+  const { peer, peerNodeId } = target
+  return {
+    kind: 'run',
+    command: { kind: 'disconnect-force', resource: name, peer, peerNodeId },
+    why: `DRBD would stop the resync when a VM starts on ${peer}, because it began before the promotion`,
   }
 }

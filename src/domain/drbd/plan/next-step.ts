@@ -23,7 +23,7 @@ import { planBitmapUuid, planCopy, planOwnReads, planReads, planReconnect, planR
 import { readAtMsOf } from '../adapter/snapshot.ts'
 import type { SurvivorView } from './survivor-view.ts'
 import { doubtAboutData, planPromotion, planSurvivor } from './survivor.ts'
-import { planConsistentSource } from './consistent-source.ts'
+import { planConsistentSource, planPromotedSource } from './consistent-source.ts'
 import { judgeReplica } from '../volume/verdict.ts'
 import { leavingNodes } from '../site/reports.ts'
 import { connectionView, holdOf, mayRetry, repairView, type PlanFacts, reportOn, survivorView } from './views.ts'
@@ -58,6 +58,7 @@ export function nextStep(facts: PlanFacts, snapshot: KnownDrbd, resource: Resour
     planHold(resource, holdOf(facts, membership, resource), { memory: saved.memory, hasFirewall, firstReadAtMs, nowMs }) ??
     // No VM waits for a fenced replica, so its resync may continue.
     (isFenced ? undefined : planConsistentSource(resource, saved.memory, nowMs)) ??
+    planPromotedSource(resource, saved.memory, facts.promotedAtMs) ??
     planReconnect(view, stalls, nowMs) ??
     (copies && planRetry(resource, refusals, mayConnect, nowMs)) ??
     pause ??

@@ -82,6 +82,8 @@ export interface PlanFacts {
   readonly ordered: ReadonlySet<string>
   /** This agent has killed the volume's pods, and their writes still wait (frozen-writers.ts). */
   readonly isKilled: boolean
+  /** See consistent-source.ts. */
+  readonly promotedAtMs?: number | undefined
   /** See new-generation.ts. */
   readonly isNewGenerationDue: boolean
   /** See `HoldFacts`. */

@@ -264,6 +264,7 @@ export class VolumeReview {
       isInUse: () => hasPod(volume.name) || volume.mayBeOpen(volume.resource, nowMs()),
       tried: volume.tried(nowMs()),
       ordered: volume.ordered,
+      promotedAtMs: volume.promotedAtMs,
       isNewGenerationDue: volume.newGeneration?.isDue === true,
       isKilled: volume.kill === 'done',
       hasFirewall: hasFirewall(host.facts()),
