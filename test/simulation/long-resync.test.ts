@@ -1,6 +1,7 @@
 /** A resync of a real volume takes hours. Each test keeps some running, and adds one ordinary fault. */
 import { describe, expect, test } from 'vitest'
 import type { VolumePlan } from '../../src/testbed/sim/schedule/schedule.ts'
+import { bindPod } from '../../src/testbed/sim/world/api.ts'
 import { endTo, hasGap, type Mesh, type MeshSide, meshSideOn } from '../../src/testbed/sim/world/mesh.ts'
 import { runMeshCommand } from '../../src/testbed/sim/world/mesh-changes.ts'
 import { outOfStep } from '../../src/testbed/sim/world/volumes.ts'
@@ -185,6 +186,18 @@ test('a disk that is replaced while its VM is frozen is copied again, because DR
   site.apply({ kind: 'heal' })
   await site.wait(180_000)
   expect([before, incomplete(), site.suspects, site.harm([]).violations]).toEqual([1, 0, [], []])
+})
+
+test('a suspicion ends with the full copy although a VM has started on its target, beside a third replica', async () => {
+  const site = await siteOf([{ home: 'a2', replicas: ['a1', 'b1', 'b2'] }], { hasReconnectRaces: true, fullCopyMs: 60_000 })
+  await cutAndMiss(site, 'b1', ['a', 'b2'])
+  for (let waitedMs = 0; site.suspects.length === 0 && waitedMs < 10_000; waitedMs += 250) await site.wait(250)
+  site.apply({ kind: 'install', target: 'b1', backMs: 500 })
+  await site.wait(30_000)
+  const before = site.suspects
+  bindPod(site.world, 0, 2)
+  await site.wait(120_000)
+  expect([before, site.writers, site.suspects, site.harm([]).violations]).toEqual([['vm0 on b1'], ['b1'], [], []])
 })
 
 test('a resync continues from another source if the first one pauses it and keeps its turn', async () => {

@@ -22,6 +22,7 @@ test('marks for the third replica do not count after the resync, but those for t
 
 test('all marks for a suspect replica count', () => {
   expect(marksAfter([copying, withMarks], 'a2')).toEqual([0, 80])
+  expect(marksAfter([copying, copied({ outOfSyncKib: 80, peerRole: 'Primary' })], 'a2')).toEqual([0, 80])
 })
 
 test('a resync that fits between two readings leaves stale marks too', () => {
@@ -69,6 +70,11 @@ describe('the marks that a paused source keeps for a target that a1 has resynced
 
   test.each(['Primary', 'Secondary'] as const)('do not count if the target is %s, and no other node writes', (peerRole) => {
     expect(marksAfter([paused, ended({}, { peerRole })])).toEqual([0, 0])
+  })
+
+  test('count for a suspect target, unless it is Primary', () => {
+    const marksFor = (peerRole: 'Primary' | 'Secondary') => marksAfter([paused, ended({}, { peerRole }), ended({}, { peerRole })], 'a2')[1]
+    expect([marksFor('Secondary'), marksFor('Primary')]).toEqual([80, 0])
   })
 
   test('count if another node was the writer a moment ago', () => {

@@ -55,9 +55,9 @@ export function nextStaleMarks(
   const source = sourceOf(resource, previous)
   const staleKib = (one: Connection): number => {
     const { peer, volumes } = one
-    // Its suspicion must not end because this replica shows no mark.
-    if (isSuspect(peer)) return 0
-    const isThird = peer !== source && volumes.every(({ replicationState }) => replicationState === 'Established')
+    // Its suspicion must not end because this replica shows no mark. But no copy clears those for a Primary.
+    if (isSuspect(peer) && one.peerRole !== 'Primary') return 0
+    const isThird = peer !== source && !isSuspect(peer) && volumes.every(({ replicationState }) => replicationState === 'Established')
     if ((source !== undefined && isThird && !isSuspect(source)) || isResyncedByOther(one, resource, previous, isSuspect))
       return markedKib(one)
     // A write to a marked block clears its mark.
