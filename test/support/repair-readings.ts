@@ -75,6 +75,7 @@ export function repairReading(
     isChosenOver: () => false,
     isRemembered: () => true,
     isDiffering: false,
+    isAwaited: () => false,
     isJustDemoted: false,
     incarnationOf: () => 'first',
     nowMs,

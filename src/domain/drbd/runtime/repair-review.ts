@@ -22,7 +22,7 @@ import type { Volumes } from './volumes.ts'
 
 export type RepairFacts = Omit<
   AccusationReading,
-  'resource' | 'previous' | 'isSuspect' | 'isChosenOver' | 'isRemembered' | 'isDiffering' | 'isJustDemoted'
+  'resource' | 'previous' | 'isSuspect' | 'isChosenOver' | 'isRemembered' | 'isDiffering' | 'isJustDemoted' | 'isAwaited'
 > & {
   /** Whether an operator has accepted this replica for the present fence of that peer. */
   readonly isApprovedOver: (peer: string) => boolean
@@ -63,6 +63,7 @@ export function reviewRepair(volume: UpVolume, volumes: Volumes, facts: RepairFa
     isChosenOver: (peer: string) =>
       overruled.includes(peer) || (known?.get(peer)?.isChosen === true && endTo(reportOf(peer), self)?.repair?.isChosen !== true),
     isRemembered: (peer: string) => saved.memory?.has(peer) === true,
+    isAwaited: (peer: string) => saved.awaitingResync?.has(peer) === true,
     isDiffering: saved.differing !== undefined,
     isJustDemoted: nowMs - volume.demotedAtMs < SUSPICION_SETTLE_MS,
   }

@@ -97,6 +97,11 @@ describe('a replica becomes suspect', () => {
     expect([back('Outdated'), back('Consistent'), back('UpToDate')]).toEqual([undefined, undefined, 'full'])
   })
 
+  test('nor if the survivor has missed acknowledged writes, which a third replica may have sent to it', () => {
+    const change = { previous: volumeWith({ a1: { ...AWAY, outOfSyncKib: 8 } }), isFenced: (node) => node === 'b1' }
+    expect(next(undefined, volumeWith({ a1: {} }), { ...change, isAwaited: () => true })).toBeUndefined()
+  })
+
   test('nor if it was known to differ before', () => {
     const change = { previous: volumeWith({ a1: { ...AWAY, outOfSyncKib: 8 } }), isFenced: (node) => node === 'b1' }
     expect([true, false].map((isDiffering) => next(undefined, volumeWith({ a1: {} }), { ...change, isDiffering }))).toEqual([

@@ -72,6 +72,8 @@ export interface RepairReading {
   readonly wasFencedWith: (peer: string) => boolean
   /** This replica differs from another one, and only an operator can say which is right. */
   readonly isDiffering: boolean
+  /** The peer has missed acknowledged writes that this replica has. */
+  readonly isAwaited: (peer: string) => boolean
   /** The takeover from the fenced peer is complete, so a writer may continue without it. */
   readonly isTakenOver: (peer: string) => boolean
   /** An operator has chosen this replica over that peer, whose accusation is older than that. */
@@ -185,7 +187,9 @@ function unsharedWrites(reading: RepairReading, isSuspect: (peer: string) => boo
   if (resource.connections.some((one) => isEqual(one) && !isSuspect(one.peer) && isProof(one))) return undefined
   const isIdle = ({ peer, volumes, resyncs }: Connection): boolean =>
     volumes.every(({ replicationState }) => replicationState === 'Established') && connectionTo(previous, peer)?.resyncs === resyncs
-  const met = survivors.find((one) => (hasCurrentSurvivor || !isSuspect(one.peer)) && hadMarks(one) && isIdle(one))
+  const met = survivors.find(
+    (one) => (hasCurrentSurvivor || !isSuspect(one.peer)) && hadMarks(one) && isIdle(one) && !reading.isAwaited(one.peer),
+  )
   return met && (markedKib(met) > 0 ? 'marks' : 'full')
 }
 
