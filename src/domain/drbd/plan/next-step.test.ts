@@ -94,6 +94,16 @@ describe('fenced peers that have returned and killed their workloads', () => {
     expect([{}, { ordered: new Set() }, { hasFailed: true }].map(stepOf)).toEqual(['pause-sync', 'connect', 'connect'])
   })
 
+  test('are also paused after their un-fence, for as long as their connections are unlocked', () => {
+    const resource = volumeWith({ b1: { ...AWAY, connectionState: 'StandAlone' }, b2: AWAY })
+    const { saved, reports } = factsWith([], resource)
+    const stepOf = (unlocked: readonly string[]) => {
+      const facts = { ...planFactsOf(first, { ...saved, unlocked: new Set(unlocked) }), reports, ordered: new Set(['b2']) }
+      return planned(facts, resource, 'b1', 'b2').split(' ')[0]
+    }
+    expect([stepOf(['b1', 'b2']), stepOf([])]).toEqual(['pause-sync', 'connect'])
+  })
+
   test('also see it as free while an unfenced tie-breaker is absent', () => {
     const ends = frozen.connections.map((one) => (one.peer === 'b1' ? { ...one, connectionState: 'StandAlone' as const } : one))
     const refused = { ...writer, connections: ends }
