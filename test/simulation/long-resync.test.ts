@@ -443,6 +443,18 @@ test('a VM starts on one of two targets whose source was promoted after a blacko
   expect([taken() - before, site.writers, site.harm([]).violations]).toEqual([1, ['a2'], []])
 })
 
+test('a copy of marked blocks is not disturbed long after its source was promoted', async () => {
+  const site = await siteOf([{ home: 'a2', replicas: ['a1', 'b1', 'b2'] }], { hasReconnectRaces: true })
+  site.apply({ kind: 'power-off', target: 'b2' })
+  await site.wait(40_000)
+  for (const kind of ['power-off', 'power-on'] as const) for (const target of ['a', 'b1']) site.apply({ kind, target })
+  await site.wait(90_000)
+  Object.assign(site.world.volumes[0]?.sides[1] ?? {}, { missesNextWrite: true })
+  await site.wait(30_000)
+  const counts = ['take', 'copy-marked', 'copy-all'].map((command) => Math.sign(site.world.counts.get(`drbd ${command}`) ?? 0))
+  expect([counts, site.suspects]).toEqual([[1, 1, 0], []])
+})
+
 test('a VM continues if a node is lost just after its replica has reconnected to the other one', async () => {
   const site = await siteOf([{ home: 'a2', replicas: ['a1', 'b1'] }], { paths: 2 })
   const [mesh] = site.world.volumes as [Mesh]

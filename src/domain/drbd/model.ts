@@ -211,6 +211,8 @@ export const isDetachedPeer = ({ connectionState, volumes }: Connection): boolea
 export const isIncompletePeer = (connection: Connection): boolean =>
   connection.connectionState === 'Connected' && hasDisk(connection, 'Inconsistent')
 
+export const resyncTargets = ({ connections }: Resource): readonly string[] => connections.filter(isIncompletePeer).map(({ peer }) => peer)
+
 /** DRBD knows that the peer's replica is older, and resyncs it when it connects. */
 export const isKnownBehind = ({ volumes }: Connection): boolean =>
   volumes.length > 0 && volumes.every(({ peerDiskState }) => peerDiskState === 'Outdated' || peerDiskState === 'Inconsistent')

@@ -132,3 +132,13 @@ test('a full copy fills a replaced disk only if that was attached beside a Prima
   const cases = [isReplaced('Primary', 'Inconsistent'), isReplaced('Secondary', 'Inconsistent'), isReplaced('Primary', 'UpToDate')]
   expect(cases).toEqual([true, false, false])
 })
+
+test('a change to a second source with every block marked begins no full copy, unless the first resync has ended', () => {
+  const of = (id: number, fields: string) => `change peer-device name:v0a1 peer-node-id:${id} volume:0 ${fields}\n`
+  const begins = (first: string) => {
+    const events = of(1, 'replication:SyncTarget out-of-sync:8') + of(1, `replication:${first}`)
+    const second = `change device name:v0a1 volume:0 size:4096\n${of(3, 'replication:SyncTarget out-of-sync:4096')}`
+    return signalsIn('marked-copy', events + second)['a1']?.includes('fullCopyBegan')
+  }
+  expect(['PausedSyncT', 'Established', 'Off'].map(begins)).toEqual([false, true, true])
+})

@@ -172,7 +172,11 @@ export class SignalDetector {
     if (isResync(replication) && fields.get('out-of-sync') !== '0')
       this.#peerSignal(followed, peer, replication === 'SyncTarget' ? 'resyncedFrom' : 'resyncedTo')
     const isAllMarked = Number(fields.get('out-of-sync')) >= Number(followed.devices.get(volume)?.get('size'))
-    if (replication === 'StartingSyncT' || (replication === 'SyncTarget' && isAllMarked)) known.set('is-copied', 'yes')
+    // DRBD can return to a source that has begun, and then copies only the rest.
+    const isSecond = [...followed.peers.values()].some((other) => other !== peer && other.devices.get(volume)?.has('has-begun') === true)
+    if (replication === 'SyncTarget') known.set('has-begun', 'yes')
+    else if (replication !== undefined && !isTarget(replication)) known.delete('has-begun')
+    if (replication === 'StartingSyncT' || (replication === 'SyncTarget' && isAllMarked && !isSecond)) known.set('is-copied', 'yes')
     if (replication === 'Off') known.delete('is-copied')
     // A full copy of the resource has begun only when that of each volume has.
     if ([...peer.devices.values()].every((device) => device.has('is-copied'))) {

@@ -49,9 +49,8 @@ test.each<[string, Case]>([
   expect(commandFor(given)).toBeUndefined()
 })
 
-test('a promoted source reconnects a target that was connected before, unless a VM uses that one', () => {
-  const kindFor = (connectedAtMs: number, promotedAtMs: number | undefined, a1 = TARGET) =>
-    planPromotedSource(volumeWith({ a1 }), remembered(['a1'], { lostAtMs: undefined, connectedAtMs }), promotedAtMs)?.command.kind
-  const kinds = [kindFor(0, 5), kindFor(6, 5), kindFor(0, undefined), kindFor(0, 5, {}), kindFor(0, 5, { ...TARGET, peerRole: 'Primary' })]
-  expect(kinds).toEqual(['disconnect-force', undefined, undefined, undefined, undefined])
+test('a promoted source reconnects its former target, unless a VM uses that one', () => {
+  const kindFor = (targets: readonly string[], a1 = TARGET) => planPromotedSource(volumeWith({ a1 }), targets)?.command.kind
+  const kinds = [kindFor(['a1']), kindFor([]), kindFor(['a1'], { ...TARGET, peerRole: 'Primary' })]
+  expect(kinds).toEqual(['disconnect-force', undefined, undefined])
 })

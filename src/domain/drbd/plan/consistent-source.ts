@@ -3,7 +3,7 @@
  * The agent connects each target again (connections.ts), and ends each connection only once.
  */
 import type { NextStep } from '../commands.ts'
-import { type Connection, hasDisk, isConsistent, isIncompletePeer, type Resource } from '../model.ts'
+import { type Connection, hasDisk, isConsistent, type Resource } from '../model.ts'
 import { MAX_CONSISTENT_SOURCE_MS, STALLED_AFTER_MS } from '../times.ts'
 import type { ReplicaMemory } from '../volume/memory.ts'
 
@@ -43,17 +43,13 @@ export function planConsistentSource(
 /**
  * A resync that began while its source was Consistent survives the promotion of that source. But DRBD 9.3.3 closes its connection when a VM
  * opens the target, which leaves that VM without data. A new handshake prevents that.
- * @param promotedAtMs when this agent last promoted the Consistent disk
+ * @param targets the peers that it has resynced ever since this agent promoted it
  */
 export function planPromotedSource(
   { name, role, connections }: Resource,
-  memory: ReplicaMemory | undefined,
-  promotedAtMs: number | undefined,
+  targets: readonly string[] = [],
 ): Extract<NextStep, { kind: 'run' }> | undefined {
-  if (role !== 'Secondary' || promotedAtMs === undefined) return undefined
-  const target = connections.find(
-    (one) => isIncompletePeer(one) && one.peerRole === 'Secondary' && (memory?.get(one.peer)?.connectedAtMs ?? Infinity) <= promotedAtMs,
-  )
+  const target = connections.find(({ peer, peerRole }) => targets.includes(peer) && role === 'Secondary' && peerRole === 'Secondary')
   if (target === undefined) return undefined
   const { peer, peerNodeId } = target
   return {

@@ -58,7 +58,7 @@ export function nextStep(facts: PlanFacts, snapshot: KnownDrbd, resource: Resour
     planHold(resource, holdOf(facts, membership, resource), { memory: saved.memory, hasFirewall, firstReadAtMs, nowMs }) ??
     // No VM waits for a fenced replica, so its resync may continue.
     (isFenced ? undefined : planConsistentSource(resource, saved.memory, nowMs)) ??
-    planPromotedSource(resource, saved.memory, facts.promotedAtMs) ??
+    planPromotedSource(resource, facts.promotedTargets) ??
     planReconnect(view, stalls, nowMs) ??
     (copies && planRetry(resource, refusals, mayConnect, nowMs)) ??
     pause ??

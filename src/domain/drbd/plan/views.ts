@@ -83,7 +83,7 @@ export interface PlanFacts {
   /** This agent has killed the volume's pods, and their writes still wait (frozen-writers.ts). */
   readonly isKilled: boolean
   /** See consistent-source.ts. */
-  readonly promotedAtMs?: number | undefined
+  readonly promotedTargets?: readonly string[]
   /** See new-generation.ts. */
   readonly isNewGenerationDue: boolean
   /** See `HoldFacts`. */

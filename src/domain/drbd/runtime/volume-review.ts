@@ -11,7 +11,7 @@ import { type FreezeJudgement, isFreezing, judgeFreezeMode } from '../volume/fre
 import { frozenWriter, nextKill } from '../volume/frozen-writers.ts'
 import { nextHeldWrite } from '../volume/hanging-writes.ts'
 import { isSameMemory, remember } from '../volume/memory.ts'
-import { type Connection, isAllConnected, isSameData } from '../model.ts'
+import { type Connection, isAllConnected, isSameData, resyncTargets } from '../model.ts'
 import { keepStatements, steadyAfter } from '../volume/freeze-statements.ts'
 import { nextRefusals } from '../volume/refusals.ts'
 import { FORMAT_WITH_DISK_FLAGS, ownEntries } from '../volume/report.ts'
@@ -91,6 +91,7 @@ export class VolumeReview {
     const readAtMs = readAtMsOf(snapshot, name)
     volume.steadySinceMs = steadyAfter(volume.steadySinceMs, resource, shown, unlocked, readAtMs)
     volume.heldWrite = nextHeldWrite(volume.heldWrite, resource, readAtMs)
+    volume.promotedTargets = volume.promotedTargets.filter((peer) => resyncTargets(resource).includes(peer))
     const memory = remember(before, {
       resource,
       shown,
@@ -264,7 +265,7 @@ export class VolumeReview {
       isInUse: () => hasPod(volume.name) || volume.mayBeOpen(volume.resource, nowMs()),
       tried: volume.tried(nowMs()),
       ordered: volume.ordered,
-      promotedAtMs: volume.promotedAtMs,
+      promotedTargets: volume.promotedTargets,
       isNewGenerationDue: volume.newGeneration?.isDue === true,
       isKilled: volume.kill === 'done',
       hasFirewall: hasFirewall(host.facts()),

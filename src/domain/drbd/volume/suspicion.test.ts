@@ -97,9 +97,13 @@ describe('a replica becomes suspect', () => {
     expect([back('Outdated'), back('Consistent'), back('UpToDate')]).toEqual([undefined, undefined, 'full'])
   })
 
-  test('nor if the survivor has missed acknowledged writes, which a third replica may have sent to it', () => {
-    const change = { previous: volumeWith({ a1: { ...AWAY, outOfSyncKib: 8 } }), isFenced: (node) => node === 'b1' }
-    expect(next(undefined, volumeWith({ a1: {} }), { ...change, isAwaited: () => true })).toBeUndefined()
+  test('nor if its only marks are for a survivor that missed acknowledged writes, which a third replica may have sent', () => {
+    const withMarksForA2 = (outOfSyncKib: number) => {
+      const a2 = { ...AWAY, outOfSyncKib }
+      const change = { previous: volumeWith({ a1: { ...AWAY, outOfSyncKib: 8 }, a2 }), isFenced: (node) => node === 'b1' }
+      return next(undefined, volumeWith({ a1: {}, a2 }), { ...change, isAwaited: (peer) => peer === 'a1' })
+    }
+    expect([withMarksForA2(0), withMarksForA2(4)]).toEqual([undefined, 'full'])
   })
 
   test('nor if it was known to differ before', () => {

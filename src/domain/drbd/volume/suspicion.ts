@@ -187,9 +187,9 @@ function unsharedWrites(reading: RepairReading, isSuspect: (peer: string) => boo
   if (resource.connections.some((one) => isEqual(one) && !isSuspect(one.peer) && isProof(one))) return undefined
   const isIdle = ({ peer, volumes, resyncs }: Connection): boolean =>
     volumes.every(({ replicationState }) => replicationState === 'Established') && connectionTo(previous, peer)?.resyncs === resyncs
-  const met = survivors.find(
-    (one) => (hasCurrentSurvivor || !isSuspect(one.peer)) && hadMarks(one) && isIdle(one) && !reading.isAwaited(one.peer),
-  )
+  // Marks for only those that have missed acknowledged writes need no other cause.
+  if (previous.connections.every((one) => isDisklessPeer(one) || markedKib(one) === 0 || reading.isAwaited(one.peer))) return undefined
+  const met = survivors.find((one) => (hasCurrentSurvivor || !isSuspect(one.peer)) && hadMarks(one) && isIdle(one))
   return met && (markedKib(met) > 0 ? 'marks' : 'full')
 }
 
