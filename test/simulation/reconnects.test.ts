@@ -1,7 +1,7 @@
 /** The order of reconnects beside a diskless writer. Each of these left a VM down or a replica behind on real DRBD. */
 import { expect, test } from 'vitest'
 import { copyAnew } from '../../src/testbed/sim/world/mesh-changes.ts'
-import { endTo, hasGap, type Mesh, meshSideOn } from '../../src/testbed/sim/world/mesh.ts'
+import { endTo, hasGap, type Mesh, type MeshSide, meshSideOn } from '../../src/testbed/sim/world/mesh.ts'
 import { Site, type SitePlan } from '../bench/site-life/site.ts'
 
 const VMS = 6
@@ -149,6 +149,28 @@ test('a writer that lost its replicas one after the other costs no full copy whe
   // Only a write that hung at the second loss can miss a replica, and no VM reads that one meanwhile.
   expect([...site.world.counts.keys()].filter((name) => name.startsWith('exception'))).toEqual([])
   expect(site.harm([]).copiedKib).toBeLessThanOrEqual(4 * VMS)
+})
+
+test('a replica is repaired if a writer with a disk passes it over after a third one has resynced it', async () => {
+  const site = await siteOf({ volumes: [{ home: 'b1', replicas: ['a1', 'b1', 'b2'] }] })
+  const [volume] = site.world.volumes as [Mesh]
+  const [a1, b1] = volume.sides as [MeshSide, MeshSide]
+  const cut = async (from: string, to: string, forMs: number) => {
+    cutStorage(site, from, [to])
+    await site.wait(forMs)
+  }
+  await cut('a1', 'b1', 2_500)
+  // DRBD tells the writer through b2 that a1 is Outdated. The model does not.
+  Object.assign(endTo(b1, a1.node) ?? {}, { isPeerOutdated: true })
+  await site.wait(2_000)
+  await cut('b1', 'b2', 12_000)
+  await cut('a1', 'b2', 2_500)
+  site.apply({ kind: 'heal', between: ['b1', 'b2'] })
+  await site.wait(4_000)
+  const hadGap = hasGap(a1)
+  site.apply({ kind: 'heal' })
+  await site.wait(180_000)
+  expect([hadGap, hasGap(a1), site.suspects, site.harm([]).violations]).toEqual([true, false, [], []])
 })
 
 test('each of two suspect replicas costs one full copy, although DRBD prefers the other as its source', async () => {

@@ -67,6 +67,14 @@ describe('a peer is accused', () => {
     expect([afterAbsence({}, WRITER), afterAbsence({ role: 'Primary' }, { ...WRITER, peerRole: 'Secondary' })]).toEqual(['full', undefined])
   })
 
+  test('in full by a writer with a disk that continued while it knew the peer as Outdated, if no resync follows', () => {
+    const afterAbsence = (peerDiskState: 'Outdated' | 'DUnknown') => {
+      const [before, away] = [0, 4].map((outOfSyncKib) => withB1({ ...AWAY, peerDiskState, outOfSyncKib }, { role: 'Primary' }, {}))
+      return need(withB1({}, { role: 'Primary' }, {}), { previous: away }, next(away as Resource, { previous: before }))
+    }
+    expect([afterAbsence('Outdated'), afterAbsence('DUnknown')]).toEqual(['full', undefined])
+  })
+
   test('in full beside a third replica only by a writer with a disk, which no resync can bypass', () => {
     const afterAbsence = (own: Parameters<typeof volumeWith>[1]) =>
       need(withB1({}, own, {}), { previous: withB1({ ...AWAY, outOfSyncKib: 4 }, own, {}) }, { awaitingResync: new Set(['b1']) })

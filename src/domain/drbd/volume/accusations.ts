@@ -244,7 +244,8 @@ function missedWrites(connection: Connection, reading: AccusationReading): 'ackn
   if ((connection.connectionState === 'Connected' && !isOutdated) || hasDisk(connection, 'Inconsistent')) return undefined
   // A new process has not seen the marks grow.
   if (!hasGainedMarks(connection, reading, true) && !(previous === undefined && isOutdated && markedKib(connection) > 0)) return undefined
-  if (isTakenOver(connection.peer)) return 'acknowledged'
+  // A writer starts no second generation for a peer that it knows as Outdated, even if a third replica has resynced that one meanwhile.
+  if (isTakenOver(connection.peer) || (resource.role === 'Primary' && hasDisk(connection, 'Outdated'))) return 'acknowledged'
   // A frozen Primary with a disk marks its own hanging writes, and sends them again.
   if (!hasWriterWithoutDisk(reading)) return undefined
   // In a migration, a demotion leaves a second Primary. A reading can also show the marks of a demotion beside the former role.

@@ -466,6 +466,7 @@ export function writeToMesh(mesh: Mesh, node: number, { passes, isLostFor, nowMs
     if (peer.isLeftOutdated === true || isUndecided) skipped.push(peer)
     else if (peer.disk === 'UpToDate') (end.isSkipped || peer.missesNextWrite === true ? skipped : mirrors).push(peer)
   }
+  skipped.push(...forgottenPeers(mesh, side))
   // It is sent to some replica.
   if (mirrors.length === 0 && side.disk !== 'UpToDate') mirrors = skipped.filter((one) => one.missesNextWrite === true).slice(0, 1)
   skipped = skipped.filter((one) => !mirrors.includes(one))
@@ -512,6 +513,13 @@ export function writeToMesh(mesh: Mesh, node: number, { passes, isLostFor, nowMs
   side.newGeneration = undefined
   acknowledge(mesh, side, written, isLostFor, nowMs)
   return true
+}
+
+/** Seen on DRBD 9.3.3: a writer with a disk begins no new generation for an Outdated peer that a third replica has resynced unseen. */
+function forgottenPeers(mesh: Mesh, writer: MeshSide): readonly MeshSide[] {
+  if (mesh.hasReconnectRaces !== true || writer.disk !== 'UpToDate') return []
+  const away = absentReplicas(mesh, writer).filter(({ isPeerOutdated, isPassedOver }) => isPeerOutdated && isPassedOver)
+  return away.flatMap(({ peer }) => meshSideOn(mesh, peer) ?? []).filter(({ disk, claim }) => disk === 'UpToDate' && claim === writer.claim)
 }
 
 /** A connected resync target gets the write, although the model gives it its content only at the end. */
