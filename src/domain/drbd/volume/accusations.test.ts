@@ -163,6 +163,17 @@ describe('a fenced peer that has missed writes', () => {
     expect([outdated(0), outdated(4)]).toEqual(['full', undefined])
   })
 
+  test('is accused if its marks are erased while it is Consistent, or in a connection that no reading saw', () => {
+    const brief: End = { ...AWAY, losses: 1, lossesAtConnect: 1 }
+    const erased = [{ peerDiskState: 'Consistent' } as const, brief]
+    const kept = [{ ...brief, outOfSyncKib: 4 }, { ...brief, peerDiskState: 'Inconsistent' } as const, AWAY]
+    const needs = (ends: readonly End[]) => ends.map((b1) => back(withB1(b1)).accused?.get('b1')?.need)
+    expect([needs(erased), needs(kept)]).toEqual([
+      ['full', 'full'],
+      [undefined, undefined, undefined],
+    ])
+  })
+
   test('is not accused after a resync in either direction', () => {
     const asSource = withB1({ signals: { resyncedFrom: 1 } }, { signals: { last: 1 } })
     expect([back(withB1({ resyncs: 1 })), back(asSource)]).toEqual([{}, {}])

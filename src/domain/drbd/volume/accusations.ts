@@ -24,6 +24,7 @@ import {
   isConnectedUpToDate,
   isDiskless,
   isDisklessPeer,
+  isIn,
   isIncompletePeer,
   isSkippedPeer,
   isUndecidedPeer,
@@ -192,10 +193,13 @@ function sighting(connection: Connection, wasAwaited: boolean, reading: Accusati
   return isMissed ? { need: wasAwaited ? 'full' : 'marks', signal } : undefined
 }
 
-/** A handshake that finds one generation erases the marks, and begins no resync. */
+/** A handshake that finds one generation erases the marks, and begins no resync. A later resync then copies too little. */
 function hasLostMarks(connection: Connection, previous: Resource): boolean {
   const before = connectionTo(previous, connection.peer)
-  return isSkippedPeer(connection) && before !== undefined && markedKib(connection) < Math.max(markedKib(before), 1)
+  if (before === undefined || hasDisk(connection, 'Inconsistent')) return false
+  const wasBrief = connection.connectionState !== 'Connected' && connection.lossesAtConnect !== before.lossesAtConnect
+  const hasFewer = markedKib(connection) < Math.max(markedKib(before), isSkippedPeer(connection) ? 1 : 0)
+  return hasFewer && (wasBrief || isIn(connection, 'Established'))
 }
 
 const hasWriterWithoutDisk = ({ resource, previous }: RepairReading): boolean =>
