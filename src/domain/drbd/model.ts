@@ -103,6 +103,8 @@ export interface PeerSignals {
   readonly raisedOwnDisk?: number
   /** The peer's disk rose in that way while it was connected, and not at the end of a resync. */
   readonly peerDiskRose?: number
+  /** The handshake with this peer's complete or Outdated disk began no resync. */
+  readonly metWithoutResync?: number
   /** A resync from this peer began. */
   readonly resyncedFrom?: number
   /** A resync to this peer began. */

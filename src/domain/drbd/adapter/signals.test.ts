@@ -29,20 +29,24 @@ function signalsIn(recording: string, more = '') {
 
 test('both replicas see the rise after which b1 missed a write, and the writer does not clear it', () => {
   expect(signalsIn('short-cut-replicas-first')).toEqual({
-    a1: ['disturbed', 'peerDiskRose b1'],
-    b1: ['disturbed', 'raisedOwnDisk a2'],
-    a2: ['disturbed'],
+    a1: ['metWithoutResync b1', 'disturbed', 'peerDiskRose b1'],
+    b1: ['metWithoutResync a1', 'disturbed', 'raisedOwnDisk a2'],
+    a2: ['metWithoutResync b1', 'disturbed'],
   })
 })
 
 test('no disk rises if the writer reconnects first', () => {
-  expect(signalsIn('short-cut-writer-first')).toEqual({ a1: ['disturbed'], b1: ['disturbed'], a2: ['disturbed', 'returnedInTime b1'] })
+  expect(signalsIn('short-cut-writer-first')).toEqual({
+    a1: ['metWithoutResync b1', 'disturbed'],
+    b1: ['metWithoutResync a1', 'disturbed'],
+    a2: ['metWithoutResync b1', 'disturbed', 'returnedInTime b1'],
+  })
 })
 
 test('a writer that stayed frozen clears the replica that rose', () => {
   expect(signalsIn('short-cut-stuck')).toMatchObject({
-    b1: ['disturbed', 'raisedOwnDisk a2'],
-    a2: ['closedWhileUp a1', 'disturbed', 'returnedInTime b1'],
+    b1: ['metWithoutResync a1', 'disturbed', 'raisedOwnDisk a2'],
+    a2: ['closedWhileUp a1', 'metWithoutResync b1', 'disturbed', 'returnedInTime b1'],
   })
 })
 
@@ -141,4 +145,15 @@ test('a change to a second source with every block marked begins no full copy, u
     return signalsIn('marked-copy', events + second)['a1']?.includes('fullCopyBegan')
   }
   expect(['PausedSyncT', 'Established', 'Off'].map(begins)).toEqual([false, true, true])
+})
+
+test('a handshake counts as one without a resync only if it ends as Established beside a disk that is not Inconsistent', () => {
+  const counts = (fields: string) => {
+    const events = ['replication:Off peer-disk:DUnknown', fields].map(
+      (one) => `change peer-device name:v0a1 peer-node-id:1 volume:0 ${one}\n`,
+    )
+    return signalsIn('marked-copy', events.join(''))['a1']?.includes('metWithoutResync b1')
+  }
+  const handshakes = ['Established peer-disk:Consistent', 'WFBitMapS peer-disk:Outdated', 'Established peer-disk:Inconsistent']
+  expect(handshakes.map((one) => counts(`replication:${one}`))).toEqual([true, false, false])
 })

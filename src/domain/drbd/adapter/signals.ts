@@ -158,6 +158,8 @@ export class SignalDetector {
     const isToggled = replication !== undefined && wasOff !== (replication === 'Off')
     // The initial dump shows no change.
     const isReplicaToggled = isToggled && known.size > 0 && (wasOff ? disk : wasDisk) !== 'Diskless'
+    if (isReplicaToggled && replication === 'Established' && (disk ?? wasDisk) !== 'Inconsistent')
+      this.#peerSignal(followed, peer, 'metWithoutResync')
     if (isReplicaToggled || isDetaching(wasDisk, disk)) this.#signal(followed, 'disturbed')
     if (isReplicaToggled || isResync(replication)) followed.hasResynced = false
     if (isResync(known.get('replication')) && replication === 'Established') followed.hasResynced = true

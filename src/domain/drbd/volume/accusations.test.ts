@@ -125,7 +125,8 @@ describe('a peer is accused', () => {
 
   test('if the local Primary sends it no writes', () => {
     const skipping = volumeWith({ b1: { peerDiskState: 'Outdated', outOfSyncKib: 4 } }, { role: 'Primary' })
-    expect(need(skipping, { previous: skipping })).toBe('marks')
+    const first = next(skipping, { previous: volumeWith({ b1: { peerDiskState: 'Outdated' } }, { role: 'Primary' }) })
+    expect([need(skipping, { previous: skipping }), need(skipping, { previous: skipping }, first)]).toEqual(['marks', 'marks'])
   })
 
   test('in full after a disturbance', () => {
@@ -163,15 +164,12 @@ describe('a fenced peer that has missed writes', () => {
     expect([outdated(0), outdated(4)]).toEqual(['full', undefined])
   })
 
-  test('is accused if its marks are erased while it is Consistent, or in a connection that no reading saw', () => {
-    const brief: End = { ...AWAY, losses: 1, lossesAtConnect: 1 }
-    const erased = [{ peerDiskState: 'Consistent' } as const, brief]
-    const kept = [{ ...brief, outOfSyncKib: 4 }, { ...brief, peerDiskState: 'Inconsistent' } as const, AWAY]
-    const needs = (ends: readonly End[]) => ends.map((b1) => back(withB1(b1)).accused?.get('b1')?.need)
-    expect([needs(erased), needs(kept)]).toEqual([
-      ['full', 'full'],
-      [undefined, undefined, undefined],
-    ])
+  test('is accused by a writer if a handshake began no resync, even if no reading saw that and a resync followed', () => {
+    const after = (role: 'Primary' | 'Secondary', before = awaited) => {
+      const resource = withB1({ resyncs: 1, signals: { metWithoutResync: 1 } }, { role, signals: { last: 1 } }, {})
+      return need(resource, { previous: away, nowMs: 1 }, before)
+    }
+    expect([after('Primary'), after('Secondary'), after('Primary', {})]).toEqual(['full', undefined, undefined])
   })
 
   test('is not accused after a resync in either direction', () => {

@@ -24,7 +24,6 @@ import {
   isConnectedUpToDate,
   isDiskless,
   isDisklessPeer,
-  isIn,
   isIncompletePeer,
   isSkippedPeer,
   isUndecidedPeer,
@@ -98,8 +97,11 @@ export function nextAccusations(before: Accusations, reading: AccusationReading)
     if (wasLacking ? mayFollow : missed === 'unshared') lackingUnshared.add(peer)
     // Beside a survivor, a fenced replica gives such writes up instead (suspicion.ts).
     const needsResync = wasAwaited || (wasLacking && (reading.isFenced(peer) || !reading.isFenced(reading.self)))
+    // That erased a writer's marks, even if no reading shows the connection. A resync that follows copies too little.
+    const isErased =
+      resource.role === 'Primary' && before.awaitingResync?.has(peer) === true && isNew(connection.signals?.metWithoutResync, reading)
     const known = before.accused?.get(peer)
-    const seen = isDiskless(resource) ? undefined : sighting(connection, needsResync && !isUndecided, reading)
+    const seen = isDiskless(resource) ? undefined : sighting(connection, needsResync && !isUndecided, isErased, reading)
     const found = seen && known?.need !== 'full' ? { ...seen, signal: known?.signal ?? seen.signal, atMs: nowMs } : known
     if (found === undefined) continue
     const accusation = found.need === 'marks' && isDisturbedAfter(found.signal, reading) ? { ...found, need: 'full' as const } : found
@@ -169,7 +171,12 @@ export function nextUnsavedMarks(before: ReadonlySet<string> | undefined, readin
   return unlessEmpty(new Set(peers))
 }
 
-function sighting(connection: Connection, wasAwaited: boolean, reading: AccusationReading): Omit<Accusation, 'atMs'> | undefined {
+function sighting(
+  connection: Connection,
+  wasAwaited: boolean,
+  isErased: boolean,
+  reading: AccusationReading,
+): Omit<Accusation, 'atMs'> | undefined {
   const { resource, previous, reportOf } = reading
   const { peer, signals } = connection
   const signal = lastSignal(reading)
@@ -184,7 +191,7 @@ function sighting(connection: Connection, wasAwaited: boolean, reading: Accusati
   const isAccusedByClient = resource.connections.some((one) => isDisklessPeer(one) && accusationIn(endTo(reportOf(one.peer), peer)))
   const adopted = reportOf(peer)?.ends[0]?.repair?.suspicion
   const isAdopted = adopted !== undefined
-  if ((wasAwaited && isLeftAlone) || (isAccusedByClient && !isAdopted)) return { need: 'full', signal }
+  if (isErased || (wasAwaited && isLeftAlone) || (isAccusedByClient && !isAdopted)) return { need: 'full', signal }
   const isCopiedTo = isResynced(connection, reading) && isSyncedFromHere(connection) && markedKib(connection) > 0
   if (reading.isSuspect && isCopiedTo && adopted !== 'full') return { need: 'full', signal }
   if (rise !== undefined) return { need: 'marks', signal: rise }
@@ -193,13 +200,10 @@ function sighting(connection: Connection, wasAwaited: boolean, reading: Accusati
   return isMissed ? { need: wasAwaited ? 'full' : 'marks', signal } : undefined
 }
 
-/** A handshake that finds one generation erases the marks, and begins no resync. A later resync then copies too little. */
+/** A handshake that finds one generation erases the marks, and begins no resync. */
 function hasLostMarks(connection: Connection, previous: Resource): boolean {
   const before = connectionTo(previous, connection.peer)
-  if (before === undefined || hasDisk(connection, 'Inconsistent')) return false
-  const wasBrief = connection.connectionState !== 'Connected' && connection.lossesAtConnect !== before.lossesAtConnect
-  const hasFewer = markedKib(connection) < Math.max(markedKib(before), isSkippedPeer(connection) ? 1 : 0)
-  return hasFewer && (wasBrief || isIn(connection, 'Established'))
+  return isSkippedPeer(connection) && before !== undefined && markedKib(connection) < Math.max(markedKib(before), 1)
 }
 
 const hasWriterWithoutDisk = ({ resource, previous }: RepairReading): boolean =>
@@ -249,7 +253,7 @@ function missedWrites(connection: Connection, reading: AccusationReading): 'ackn
   // A new process has not seen the marks grow.
   if (!hasGainedMarks(connection, reading, true) && !(previous === undefined && isOutdated && markedKib(connection) > 0)) return undefined
   // A writer starts no second generation for a peer that it knows as Outdated, even if a third replica has resynced that one meanwhile.
-  if (isTakenOver(connection.peer) || (resource.role === 'Primary' && hasDisk(connection, 'Outdated'))) return 'acknowledged'
+  if (isTakenOver(connection.peer) || (resource.role === 'Primary' && !isOutdated && hasDisk(connection, 'Outdated'))) return 'acknowledged'
   // A frozen Primary with a disk marks its own hanging writes, and sends them again.
   if (!hasWriterWithoutDisk(reading)) return undefined
   // In a migration, a demotion leaves a second Primary. A reading can also show the marks of a demotion beside the former role.

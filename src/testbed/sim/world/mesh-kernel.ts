@@ -217,6 +217,7 @@ function meet(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): void {
     [a, b, atA],
     [b, a, atB],
   ] as const) {
+    if (isOfDisks && ![side.disk, other.disk].includes('Inconsistent')) signalOn(mesh, side, end, 'metWithoutResync')
     if (other.part === 'replica') signal(mesh, side, 'disturbed')
     const isRaised = other.disk === 'Outdated' && side.isPrimary && side.disk === 'Diskless'
     if (isRaised) raise(mesh, side, other, events)
