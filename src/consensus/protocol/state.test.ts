@@ -36,6 +36,7 @@ const writers: Readonly<Record<string, Readonly<Record<string, readonly string[]
     lastTickMs: ['step'],
     awakeSinceMs: ['learning', 'running', 'step'],
     droppedAtMs: ['step'],
+    taintEpoch: ['step'],
     slowSaveAtMs: ['proposer', 'slow-saves'],
     stalledBy: ['step'],
     contacts: ['contact'],
