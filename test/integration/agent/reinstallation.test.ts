@@ -11,6 +11,7 @@ import { runAgent } from '../../../src/app/agent/run.ts'
 import { agentsOn, genesisPath, readGenesis } from '../../../src/app/agent/state/membership-source.ts'
 import { WitnessServer } from '../../../src/consensus/witness/server.ts'
 import { loadConfiguration } from '../../../src/domain/config/load.ts'
+import { fencedTaint } from '../../../src/domain/failover/fence/taints.ts'
 import { nodeView } from '../../../src/lib/kubernetes/node.ts'
 import { textAt } from '../../../src/lib/kubernetes/reading.ts'
 import { paths } from '../../../src/lib/kubernetes/resources.ts'
@@ -168,4 +169,14 @@ test('a node whose agent has exited is reported and not fenced, until a successo
   writeFileSync(join(b1.state, 'protocol', 'protocol.state'), 'damaged')
   await b1.start()
   await soon(async () => expect(await a1.status()).toMatchObject({ epoch: 1 }))
+})
+
+test('a node that tainted itself for a fence that never came loses the taint when its agent starts', async () => {
+  const { bed, b1 } = await startCluster({})
+  const { epoch } = await b1.status()
+  await b1.stop()
+  await bed.client.patchMerge(paths.node('b1'), { spec: { taints: [fencedTaint(epoch + 1)] } })
+  await b1.start()
+  await soon(async () => expect(nodeView(await bed.client.get(paths.node('b1'))).taints).toEqual([]))
+  expect(await b1.status()).toMatchObject({ epoch: epoch + 1, cause: { kind: 'no-op' } })
 })
