@@ -65,6 +65,7 @@ export function reviewRepair(volume: UpVolume, volumes: Volumes, facts: RepairFa
     isRemembered: (peer: string) => saved.memory?.has(peer) === true,
     isAwaited: (peer: string) => saved.awaitingResync?.has(peer) === true,
     isDiffering: saved.differing !== undefined,
+    hasResyncLimit: facts.hasResyncLimit === true,
     isJustDemoted: nowMs - volume.demotedAtMs < SUSPICION_SETTLE_MS,
   }
   const { mirrors, leftOut } = nextMirrors(saved.mirrors, reading, lastWriting)
@@ -74,7 +75,7 @@ export function reviewRepair(volume: UpVolume, volumes: Volumes, facts: RepairFa
   const suspects = suspectPeers(resource, accusations.accused, (peer) => reportOf(peer)?.ends)
   const suspicion = nextSuspicion(saved.suspicion, reading, (peer) => suspects.has(peer) || volume.suspects.has(peer))
   const resync = nextProgress(volume.resync, resource, nowMs)
-  const stalls = nextStalls(volume.stalls, { ...reading, hasResyncLimit: facts.hasResyncLimit === true }, resync)
+  const stalls = nextStalls(volume.stalls, reading, resync)
   const source = resource.connections.find(({ peer }) => !suspects.has(peer) && reportOf(peer)?.ends.some(isCurrentReplica))
   const change = {
     ...accusations,
