@@ -238,6 +238,8 @@ export function planReconnect(
 ): Run | undefined {
   const mayReconnect = (one: Connection): boolean => {
     const stall = stalls.get(one.peer)
+    // The plan can continue before the review of its last reconnect.
+    if (stall?.losses !== one.losses) return false
     if (stall?.kind === 'half-open') return one.connectionState === 'Connecting'
     // The writer's agent must know which writes the handshake may erase (../volume/accusations.ts).
     if (one.peerRole === 'Primary' && reportOf(one.peer)?.[0]?.repair === undefined) return false

@@ -23,6 +23,11 @@ test.each([
   expect([reconnects(resource, 9_999), reconnects(resource, 10_000)]).toEqual([false, true])
 })
 
+test('a stall from before a reconnect causes no further one', () => {
+  const connecting = withB1({ ...AWAY, losses: 1 }, { disk: 'Outdated' })
+  expect(reconnects(connecting, 10_000, after([stuck, 0]))).toBe(false)
+})
+
 test('a peer that shows as resyncing from a third replica is stuck if its own agent reports a complete disk', () => {
   const resource = withB1({ peerDiskState: 'Inconsistent', resyncSuspended: 'peer' })
   const kindIf = (said) => nextStalls(new Map(), repairReading('a1', resource, { said })).get('b1')?.kind
