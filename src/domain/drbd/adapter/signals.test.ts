@@ -157,3 +157,12 @@ test('a handshake counts as one without a resync only if it ends as Established 
   const handshakes = ['Established peer-disk:Consistent', 'WFBitMapS peer-disk:Outdated', 'Established peer-disk:Inconsistent']
   expect(handshakes.map((one) => counts(`replication:${one}`))).toEqual([true, false, false])
 })
+
+test('a source that was paused before the agent started counts as one that has begun', () => {
+  const begins = (verb: string) => {
+    const paused = `${verb} peer-device name:v0a1 peer-node-id:1 volume:0 replication:PausedSyncT out-of-sync:8\n`
+    const second = 'change peer-device name:v0a1 peer-node-id:3 volume:0 replication:SyncTarget out-of-sync:4096'
+    return signalsIn('marked-copy', `change device name:v0a1 volume:0 size:4096\n${paused}${second}`)['a1']?.includes('fullCopyBegan')
+  }
+  expect(['exists', 'change'].map(begins)).toEqual([false, true])
+})

@@ -83,7 +83,7 @@ export class SignalDetector {
         service: 'passed' as const,
       }))
       if (object === 'connection') this.#onConnection(followed, peer, event)
-      else this.#onPeerDevice(followed, peer, fields)
+      else this.#onPeerDevice(followed, peer, event)
       if (object === 'connection' && verb === 'destroy') followed.peers.delete(id)
     }
     for (const peer of followed.peers.values()) this.#followService(followed, peer, verb === 'exists')
@@ -150,7 +150,7 @@ export class SignalDetector {
     if (role !== undefined) connection.set('role', role)
   }
 
-  #onPeerDevice(followed: Followed, peer: Peer, fields: Event['fields']): void {
+  #onPeerDevice(followed: Followed, peer: Peer, { verb, fields }: Event): void {
     const volume = fields.get('volume') ?? ''
     const known = entryIn(peer.devices, volume, noFields)
     const [replication, disk, wasDisk] = [fields.get('replication'), fields.get('peer-disk'), known.get('peer-disk')]
@@ -174,9 +174,9 @@ export class SignalDetector {
     if (isResync(replication) && fields.get('out-of-sync') !== '0')
       this.#peerSignal(followed, peer, replication === 'SyncTarget' ? 'resyncedFrom' : 'resyncedTo')
     const isAllMarked = Number(fields.get('out-of-sync')) >= Number(followed.devices.get(volume)?.get('size'))
-    // DRBD can return to a source that has begun, and then copies only the rest.
+    // DRBD can return to a source that has begun, and then copies only the rest. The initial dump does not show whether a paused one has.
     const isSecond = [...followed.peers.values()].some((other) => other !== peer && other.devices.get(volume)?.has('has-begun') === true)
-    if (replication === 'SyncTarget') known.set('has-begun', 'yes')
+    if (verb === 'exists' ? isTarget(replication) : replication === 'SyncTarget') known.set('has-begun', 'yes')
     else if (replication !== undefined && !isTarget(replication)) known.delete('has-begun')
     if (replication === 'StartingSyncT' || (replication === 'SyncTarget' && isAllMarked && !isSecond)) known.set('is-copied', 'yes')
     if (replication === 'Off') known.delete('is-copied')
