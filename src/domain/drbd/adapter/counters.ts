@@ -1,6 +1,6 @@
 /** Counts states that can begin and end between two readings of `drbdsetup status`: lost connections and resyncs. */
 import type { Event } from './events2.ts'
-import type { Connection, Resource } from '../model.ts'
+import { type Connection, isConnectedUpToDate, type Resource } from '../model.ts'
 
 type Counts = Pick<Connection, 'losses' | 'lossesAtConnect' | 'lossesAtFormerConnect' | 'resyncs'>
 
@@ -37,6 +37,11 @@ export class Counters {
   isCut({ fields }: Event): boolean {
     const counts = this.of(fields.get('name') ?? '')?.get(Number(fields.get('peer-node-id')))
     return FAILURES.has(fields.get('connection')) && counts?.losses === counts?.lossesAtConnect
+  }
+
+  /** Whether a replica that this reading shows as in sync has been lost since the reading began. */
+  hasLostReplica({ name, connections }: Resource): boolean {
+    return connections.some((one) => isConnectedUpToDate(one) && this.of(name)?.get(one.peerNodeId)?.losses !== one.losses)
   }
 
   of(resource: string): ReadonlyMap<number, Counts> | undefined {

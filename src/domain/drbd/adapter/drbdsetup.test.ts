@@ -268,6 +268,23 @@ fi`,
     expect(seen).not.toContain('Connected 1')
   })
 
+  test('thaws no writer if a replica has closed its connection since the last reading', async () => {
+    const [slow, resource] = [join(folder, 'slow'), 'pvc-0f1c5a52-7a0e-4b7e-9c53-2f9d1c6a7b01']
+    program(`[ "$1" = status ] && [ -e ${slow} ] && { echo held >> ${folder}/calls; while [ -e ${slow} ]; do sleep 0.05; done; }`)
+    const drbd = drbdWith({ timeoutMs: 60_000 })
+    await until(() => expect(calls().filter((call) => call.startsWith('status')).length).toBeGreaterThan(1))
+    await drbd.refresh()
+    put('slow', '')
+    put('more', `2026-11-23T06:32:40.1+00:00 change connection name:${resource} peer-node-id:1 connection:BrokenPipe role:Unknown\n`)
+    await until(() => expect(calls()).toContain('held'))
+    const thaw = { kind: 'resume-io', resource, minor: 1000 } as const
+    const early = drbd.execute(thaw)
+    rmSync(slow)
+    expect(await early).toMatchObject({ exitCode: undefined, message: 'not run: a replica was lost after the last reading' })
+    expect(await drbd.execute(thaw)).toMatchObject({ exitCode: 0 })
+    expect(calls().filter((call) => call.startsWith('resume-io'))).toHaveLength(1)
+  })
+
   test('is read again even if events2 is silent', async () => {
     program()
     const drbd = drbdWith({ readEveryMs: 50 })
