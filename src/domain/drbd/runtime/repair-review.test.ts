@@ -1,7 +1,7 @@
 /** b1 has survived, and a1 returns from its fence with an accusation of b1. */
-import { expect, test } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import { volumesOf } from '../../../../test/support/drbd-node.ts'
-import { AWAY, repairReading, type Said, volumeWith, WRITER } from '../../../../test/support/repair-readings.ts'
+import { AWAY, type End, repairReading, type Said, volumeWith, WRITER } from '../../../../test/support/repair-readings.ts'
 import { reviewRepair } from './repair-review.ts'
 import type { UpVolume } from './volume.ts'
 
@@ -74,4 +74,42 @@ test('marks for an absent replica count as missed writes again three seconds aft
     return volume.saved.awaitingResync?.has('a1') === true
   }
   expect([isAwaitedAfter(2_999), isAwaitedAfter(3_000)]).toEqual([false, true])
+})
+
+describe('a fenced replica with marks for a survivor', () => {
+  const marked: End = { ...AWAY, outOfSyncKib: 8 }
+  const demoted: End = { ...WRITER, peerRole: 'Secondary' }
+  const cut = volumeWith({ a1: AWAY, b2: WRITER })
+  const afterDemotion = volumeWith({ a1: marked, b2: demoted })
+  const back = (a1: End = {}, own = {}) => volumeWith({ a1, b2: demoted }, own)
+  const suspicionAfter = (readings, { said = {}, saved = {} } = {}) => {
+    const volumes = volumesOf()
+    const volume = volumes.named('pvc-1')
+    volumes.change(volume, saved)
+    const isFenced = (node: string) => node !== 'a1'
+    for (const resource of readings)
+      reviewRepair(Object.assign(volume, { resource }), volumes, {
+        ...repairReading('b1', resource, { said, isFenced }),
+        isApprovedOver: () => false,
+      })
+    return volume.saved.suspicion?.kind
+  }
+
+  test('becomes suspect if they appeared at a demotion, and the two meet without a resync', () => {
+    const returns = [back(), back(marked), back({ replicationState: 'WFBitMapT' }), back({}, { resyncs: 1 })]
+    expect(returns.map((last) => suspicionAfter([cut, afterDemotion, last]))).toEqual(['full', undefined, undefined, undefined])
+  })
+
+  test.each([
+    ['its agent did not see them appear', [afterDemotion, back()]],
+    ['its agent found them beside the writer', [volumeWith({ a1: marked, b2: WRITER }), afterDemotion, back()]],
+    ['some appeared while the writer ran', [cut, volumeWith({ a1: { ...marked, outOfSyncKib: 4 }, b2: WRITER }), afterDemotion, back()]],
+  ])('is not overwritten if %s', (_, readings) => {
+    expect(suspicionAfter(readings)).toBeUndefined()
+  })
+
+  test('is not overwritten if it was known to differ, or if the survivor is suspect', () => {
+    const changes = [{ saved: { differing: new Set(['a1']) } }, { said: { a1: { repair: { suspicion: 'full' } } } }]
+    expect(changes.map((change) => suspicionAfter([cut, afterDemotion, back()], change))).toEqual([undefined, undefined])
+  })
 })

@@ -16,13 +16,13 @@ import { nextProgress } from '../volume/resync-progress.ts'
 import type { SavedVolume } from '../volume/saved-volume.ts'
 import { nextDiffering, nextStalls } from '../volume/stalls.ts'
 import { repairAsJson } from '../volume/state-file-repair.ts'
-import { accusationIn, endTo, isNew, nextSuspicion } from '../volume/suspicion.ts'
+import { accusationIn, endTo, FULL, isNew, nextSuspicion } from '../volume/suspicion.ts'
 import type { UpVolume } from './volume.ts'
 import type { Volumes } from './volumes.ts'
 
 export type RepairFacts = Omit<
   AccusationReading,
-  'resource' | 'previous' | 'isSuspect' | 'isChosenOver' | 'isRemembered' | 'isDiffering' | 'isJustDemoted' | 'isAwaited'
+  'resource' | 'previous' | 'isSuspect' | 'isChosenOver' | 'isRemembered' | 'isJustDemoted'
 > & {
   /** Whether an operator has accepted this replica for the present fence of that peer. */
   readonly isApprovedOver: (peer: string) => boolean
@@ -35,7 +35,7 @@ export type RepairFacts = Omit<
 
 export function reviewRepair(volume: UpVolume, volumes: Volumes, facts: RepairFacts): void {
   const { resource, previous, lastWriting, saved } = volume
-  const { self, reportOf, isFenced, wasFencedWith, isTakenOver, incarnationOf, nowMs } = facts
+  const { self, reportOf, isFenced, wasLost, isTakenOver, incarnationOf, nowMs } = facts
   // An operator may choose this replica before its agent hears of an accusation. The choice stands, so the other replicas need a full copy.
   const isOverruled = (peer: string): boolean => facts.isApprovedOver(peer) && accusationIn(endTo(reportOf(peer), self)) !== undefined
   const overruled = resource.connections.map(({ peer }) => peer).filter(isOverruled)
@@ -52,7 +52,7 @@ export function reviewRepair(volume: UpVolume, volumes: Volumes, facts: RepairFa
     self,
     reportOf,
     isFenced,
-    wasFencedWith,
+    wasLost,
     isTakenOver,
     incarnationOf,
     nowMs,
@@ -63,20 +63,21 @@ export function reviewRepair(volume: UpVolume, volumes: Volumes, facts: RepairFa
     isChosenOver: (peer: string) =>
       overruled.includes(peer) || (known?.get(peer)?.isChosen === true && endTo(reportOf(peer), self)?.repair?.isChosen !== true),
     isRemembered: (peer: string) => saved.memory?.has(peer) === true,
-    isAwaited: (peer: string) => saved.awaitingResync?.has(peer) === true,
-    isDiffering: saved.differing !== undefined,
     hasResyncLimit: facts.hasResyncLimit === true,
     isJustDemoted: nowMs - volume.demotedAtMs < SUSPICION_SETTLE_MS,
   }
   const { mirrors, leftOut } = nextMirrors(saved.mirrors, reading, lastWriting)
   const { keepers, forgotten } = nextKeepers(saved.keepers, reading)
   const unaccused = [...leftOut, ...forgotten].filter((peer) => !known?.has(peer))
-  const accusations = nextAccusations({ ...saved, accused: accusedInFull(known, unaccused, nowMs) }, reading)
+  const { givesWayTo = [], ...accusations } = nextAccusations({ ...saved, accused: accusedInFull(known, unaccused, nowMs) }, reading)
   const suspects = suspectPeers(resource, accusations.accused, (peer) => reportOf(peer)?.ends)
-  const suspicion = nextSuspicion(saved.suspicion, reading, (peer) => suspects.has(peer) || volume.suspects.has(peer))
+  const source = resource.connections.find(({ peer }) => !suspects.has(peer) && reportOf(peer)?.ends.some(isCurrentReplica))
+  // It must stay a source if it may have other data that a peer lacks, or if it has met only suspects.
+  const hasMore = saved.differing !== undefined || saved.awaitingResync !== undefined
+  const givesWay = !hasMore && [...givesWayTo].some((peer) => source !== undefined || !suspects.has(peer))
+  const suspicion = nextSuspicion(givesWay ? FULL : saved.suspicion, reading, (peer) => suspects.has(peer) || volume.suspects.has(peer))
   const resync = nextProgress(volume.resync, resource, nowMs)
   const stalls = nextStalls(volume.stalls, reading, resync)
-  const source = resource.connections.find(({ peer }) => !suspects.has(peer) && reportOf(peer)?.ends.some(isCurrentReplica))
   const change = {
     ...accusations,
     unsavedMarks: nextUnsavedMarks(saved.unsavedMarks, reading),

@@ -126,7 +126,7 @@ export class VolumeReview {
       self: this.#self,
       reportOf,
       isFenced: (peer) => !isUnfenced(peer),
-      wasFencedWith: (peer) => now !== undefined && memberOf(now, peer as NodeId)?.lastFence === state.epoch.own?.lastFence,
+      wasLost: (peer) => before.get(peer)?.lostAtMs !== undefined,
       isApprovedOver: (peer) =>
         now !== undefined && saved.approval?.fences.has(peer) === true && approvedBy(saved.approval, now) !== undefined,
       isTakenOver: (peer) => now !== undefined && isSettled(verdict, now, peer),

@@ -123,6 +123,12 @@ describe('a peer is accused', () => {
     expect([after(undefined), after(outdated)]).toEqual(['full', undefined])
   })
 
+  test('in full if a new agent found marks for it that no loss of the writer explains, and it returns without a resync', () => {
+    const away = withB1({ ...AWAY, outOfSyncKib: 4 })
+    const after = (lost: string) => need(healthy, { previous: away }, next(away, { previous: undefined, wasLost: (node) => node === lost }))
+    expect([after('b1'), after('a2')]).toEqual(['full', undefined])
+  })
+
   test('if the local Primary sends it no writes', () => {
     const skipping = volumeWith({ b1: { peerDiskState: 'Outdated', outOfSyncKib: 4 } }, { role: 'Primary' })
     const first = next(skipping, { previous: volumeWith({ b1: { peerDiskState: 'Outdated' } }, { role: 'Primary' }) })

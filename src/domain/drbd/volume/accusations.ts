@@ -59,6 +59,8 @@ export interface AccusationReading extends RepairReading {
   readonly isSuspect: boolean
   /** This node or a peer gave up the Primary role a moment ago, so DRBD may still mark the writes that hung. */
   readonly isJustDemoted: boolean
+  /** The peer was away at the previous reading, which may be that of an earlier process. */
+  readonly wasLost: (peer: string) => boolean
   /** The peer has, or may still have, a replica of the volume. */
   readonly isRemembered: (peer: string) => boolean
   /** Identifies the state directory of a member. */
@@ -76,11 +78,15 @@ export function accusedInFull(
   return added.length === 0 ? accused : new Map<string, Accusation>([...(accused ?? []), ...added])
 }
 
-export function nextAccusations(before: Accusations, reading: AccusationReading): Accusations {
-  const { resource, nowMs, isRemembered } = reading
+/** @returns also the survivors that this fenced replica has met without a resync, although they lack its unshared writes. */
+export function nextAccusations(
+  before: Accusations,
+  reading: AccusationReading,
+): Accusations & { readonly givesWayTo?: ReadonlySet<string> | undefined } {
+  const { resource, self, nowMs, isFenced, isRemembered } = reading
   const accused = new Map([...(before.accused ?? [])].filter(([peer]) => !connectionTo(resource, peer) && isRemembered(peer)))
   const awaitingResync = new Set([...(before.awaitingResync ?? [])].filter((peer) => !connectionTo(resource, peer) && isRemembered(peer)))
-  const lackingUnshared = new Set<string>()
+  const [lackingUnshared, givesWayTo] = [new Set<string>(), new Set<string>()]
   // A resync or a repair of this replica undoes such writes.
   const keepsUnshared = !reading.isSuspect && !hasDisk(resource, 'Inconsistent') && resource.resyncs === reading.previous?.resyncs
   for (const connection of resource.connections) {
@@ -95,8 +101,10 @@ export function nextAccusations(before: Accusations, reading: AccusationReading)
     const missed = missedWrites(connection, reading)
     if (wasAwaited ? mayFollow : missed === 'acknowledged') awaitingResync.add(peer)
     if (wasLacking ? mayFollow : missed === 'unshared') lackingUnshared.add(peer)
-    // Beside a survivor, a fenced replica gives such writes up instead (suspicion.ts).
-    const needsResync = wasAwaited || (wasLacking && (reading.isFenced(peer) || !reading.isFenced(reading.self)))
+    // A failover depends on the survivor, so the fenced replica is repaired instead.
+    const givesWay = isFenced(self) && !isFenced(peer)
+    if (wasLacking && givesWay && !mayFollow) givesWayTo.add(peer)
+    const needsResync = wasAwaited || (wasLacking && !givesWay)
     // That erased a writer's marks, even if no reading shows the connection. A resync that follows copies too little.
     const isErased =
       resource.role === 'Primary' && before.awaitingResync?.has(peer) === true && isNew(connection.signals?.metWithoutResync, reading)
@@ -108,7 +116,12 @@ export function nextAccusations(before: Accusations, reading: AccusationReading)
     if (!isHandedOver(accusation, connection, reading))
       accused.set(peer, isRelayed(peer, reading) ? { ...accusation, isRelayed: true } : accusation)
   }
-  return { accused: unlessEmpty(accused), awaitingResync: unlessEmpty(awaitingResync), lackingUnshared: unlessEmpty(lackingUnshared) }
+  return {
+    accused: unlessEmpty(accused),
+    awaitingResync: unlessEmpty(awaitingResync),
+    lackingUnshared: unlessEmpty(lackingUnshared),
+    givesWayTo: unlessEmpty(givesWayTo),
+  }
 }
 
 const unlessEmpty = <T extends { readonly size: number }>(items: T): T | undefined => (items.size > 0 ? items : undefined)
@@ -250,8 +263,10 @@ function missedWrites(connection: Connection, reading: AccusationReading): 'ackn
   if (isWrittenAround(resource, connection)) return 'acknowledged'
   const isOutdated = isSkippedPeer(connection)
   if ((connection.connectionState === 'Connected' && !isOutdated) || hasDisk(connection, 'Inconsistent')) return undefined
-  // A new process has not seen the marks grow.
-  if (!hasGainedMarks(connection, reading, true) && !(previous === undefined && isOutdated && markedKib(connection) > 0)) return undefined
+  // A new process has not seen the marks grow. They may be writes, unless its predecessor saw the loss of the writer.
+  const hasKeptWriter = resource.connections.some((one) => isWriterWithoutDisk(one) && !reading.wasLost(one.peer))
+  const mayHaveMissed = isOutdated || (hasKeptWriter && hasDisk(resource, 'UpToDate'))
+  if (previous ? !hasGainedMarks(connection, reading, true) : !mayHaveMissed || markedKib(connection) === 0) return undefined
   // A writer starts no second generation for a peer that it knows as Outdated, even if a third replica has resynced that one meanwhile.
   if (isTakenOver(connection.peer) || (resource.role === 'Primary' && !isOutdated && hasDisk(connection, 'Outdated'))) return 'acknowledged'
   // A frozen Primary with a disk marks its own hanging writes, and sends them again.

@@ -1,8 +1,6 @@
 /** Each row of the table in suspicion.ts, as b1 sees it. */
 import { describe, expect, test } from 'vitest'
 import { AWAY, type End, repairReading, type Said, volumeWith, WRITER } from '../../../../test/support/repair-readings.ts'
-import { storageEntry } from '../../../../test/support/storage-entry.ts'
-import type { StorageEntry } from '../../../consensus/wire/storage-report.ts'
 import type { Resource } from '../model.ts'
 import { SUSPICION_SETTLE_MS } from '../times.ts'
 import { nextSuspicion, type Suspicion } from './suspicion.ts'
@@ -59,77 +57,6 @@ describe('a replica becomes suspect', () => {
     const frozen = { a2: { isFrozen: true } }
     expect([after(frozen), after({}), after(frozen, full), after(clean)]).toEqual(['full', 'full', 'full', undefined])
     expect(after(frozen, undefined, { fullCopyBegan: 1, last: 1 })).toBeUndefined()
-  })
-
-  test('if it returns from its fence with writes that no survivor has, and no resync follows', () => {
-    const previous = volumeWith({ a1: { ...AWAY, outOfSyncKib: 8 } })
-    const back = (a1: End, fenced = 'b1') => next(undefined, volumeWith({ a1 }), { previous, isFenced: (node) => node === fenced })
-    expect([back({}), back({ outOfSyncKib: 8 }), back({ replicationState: 'WFBitMapT' }), back({}, 'a1')]).toEqual([
-      'full',
-      'marks',
-      undefined,
-      undefined,
-    ])
-    expect([back({ peerDiskState: 'Consistent' }), back({ peerDiskState: 'Outdated' })]).toEqual(['full', undefined])
-    const rebooted = volumeWith({ a1: {} }, { disk: 'Consistent' })
-    expect(next(undefined, rebooted, { previous, isFenced: (node) => node === 'b1' })).toBe('full')
-  })
-
-  test('if it has marks for the second survivor, only if it is not known to equal the first', () => {
-    const back = (a1: End, suspects: readonly string[] = [], wasFencedWith = () => false) => {
-      const previous = volumeWith({ a1, a2: { ...AWAY, outOfSyncKib: 8 } })
-      return next(
-        undefined,
-        volumeWith({ a1: { signals: a1.signals }, a2: {} }),
-        { previous: { ...previous, signals: { last: 1 } }, isFenced: (node) => node === 'b1', wasFencedWith },
-        suspects,
-      )
-    }
-    expect([back({}), back({}, ['a1']), back({ ...AWAY, outOfSyncKib: 8 })]).toEqual([undefined, 'full', 'full'])
-    expect([{}, { signals: { resyncedFrom: 1 } }].map((a1) => back(a1, [], () => true))).toEqual(['full', undefined])
-  })
-
-  test('but not after a shutdown or a boot, when its marks may be writes that the survivor has missed', () => {
-    const back = (disk: 'Outdated' | 'Consistent' | 'UpToDate') => {
-      const previous = volumeWith({ a1: { ...AWAY, outOfSyncKib: 8 } }, { disk })
-      return next(undefined, volumeWith({ a1: {} }), { previous, isFenced: (node) => node === 'b1' })
-    }
-    expect([back('Outdated'), back('Consistent'), back('UpToDate')]).toEqual([undefined, undefined, 'full'])
-  })
-
-  test('nor if its only marks are for a survivor that missed acknowledged writes, which a third replica may have sent', () => {
-    const withMarksForA2 = (outOfSyncKib: number) => {
-      const a2 = { ...AWAY, outOfSyncKib }
-      const change = { previous: volumeWith({ a1: { ...AWAY, outOfSyncKib: 8 }, a2 }), isFenced: (node) => node === 'b1' }
-      return next(undefined, volumeWith({ a1: {}, a2 }), { ...change, isAwaited: (peer) => peer === 'a1' })
-    }
-    expect([withMarksForA2(0), withMarksForA2(4)]).toEqual([undefined, 'full'])
-  })
-
-  test('nor if it was known to differ before', () => {
-    const change = { previous: volumeWith({ a1: { ...AWAY, outOfSyncKib: 8 } }), isFenced: (node) => node === 'b1' }
-    expect([true, false].map((isDiffering) => next(undefined, volumeWith({ a1: {} }), { ...change, isDiffering }))).toEqual([
-      undefined,
-      'full',
-    ])
-  })
-
-  test('nor if it was resynced from a fenced replica that has met the survivor and is sound', () => {
-    const back = (b2: End, ofB2: Partial<StorageEntry>) => {
-      const previous = volumeWith({ a1: { ...AWAY, outOfSyncKib: 8 }, b2 }, { signals: { last: 1 } })
-      const reportOf = (peer: string) => (peer === 'b2' ? { ends: [storageEntry('a1', ofB2)], receivedAtMs: 0 } : undefined)
-      return next(undefined, volumeWith({ a1: {}, b2 }), { previous, reportOf, isFenced: (node) => node !== 'a1' })
-    }
-    const source = { signals: { resyncedFrom: 1 } }
-    expect(back(source, {})).toBeUndefined()
-    expect([back({}, {}), back(source, { isPeerUpToDate: false }), back(source, { isOwnUpToDate: false })]).toEqual(Array(3).fill('full'))
-  })
-
-  test('if it meets a suspect survivor with such writes, only if another survivor is current', () => {
-    const previous = volumeWith({ a1: { ...AWAY, outOfSyncKib: 8 }, a2: AWAY })
-    const back = (said: Said) =>
-      next(undefined, volumeWith({ a1: {}, a2: AWAY }), { previous, said, isFenced: (node) => node === 'b1' }, ['a1'])
-    expect([back({ a2: {} }), back({ a2: { isOwnUpToDate: false } }), back({})]).toEqual(['full', undefined, undefined])
   })
 
   test('if it is Outdated although it reaches the writer, and no resync begins', () => {

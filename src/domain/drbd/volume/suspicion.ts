@@ -12,7 +12,7 @@
  *   none           its disk rose to UpToDate as a diskless Primary connected,            marks
  *                  and another replica could serve that Primary
  *   none           it is Outdated and reaches the writer, and no resync begins          marks
- *   none           it returns from a fence with marks, and no resync follows             marks, or full if they are erased
+ *   none           it returns from a fence with unshared writes (accusations.ts)         full
  *   any            a second source erased its marks, and the running resync stopped      full
  *   none           a peer accuses it, and marks cover the fault                          marks
  *   none, marks    a peer accuses it, and marks do not cover the fault                   full
@@ -35,7 +35,6 @@ import {
   type Connection,
   connectionTo,
   hasDisk,
-  isComplete,
   isConnectedUpToDate,
   isDiskless,
   isDisklessPeer,
@@ -53,7 +52,7 @@ export type Suspicion =
   | { readonly kind: 'full' }
   | { readonly kind: 'copying'; readonly signal: number; readonly sinceMs: number }
 
-const FULL: Suspicion = { kind: 'full' }
+export const FULL: Suspicion = { kind: 'full' }
 
 /** A peer's report on one volume. It is undefined if the peer is silent, and empty if it does not have the volume. */
 export interface PeerReport {
@@ -68,12 +67,6 @@ export interface RepairReading {
   readonly self: string
   readonly reportOf: (peer: string) => PeerReport | undefined
   readonly isFenced: (peer: string) => boolean
-  /** The last fence of that peer was also the last one of this node. */
-  readonly wasFencedWith: (peer: string) => boolean
-  /** This replica differs from another one, and only an operator can say which is right. */
-  readonly isDiffering: boolean
-  /** The peer has missed acknowledged writes that this replica has. */
-  readonly isAwaited: (peer: string) => boolean
   /** The takeover from the fenced peer is complete, so a writer may continue without it. */
   readonly isTakenOver: (peer: string) => boolean
   /** An operator has chosen this replica over that peer, whose accusation is older than that. */
@@ -111,7 +104,7 @@ export function nextSuspicion(
   const copied = resource.signals?.fullCopyBegan
   const abandoned = resource.signals?.resyncAbandoned
   if (isNew(abandoned, reading) && abandoned > (copied ?? 0)) return FULL
-  const known = before ?? arising(reading, isSuspect)
+  const known = before ?? arising(reading)
   const state = known && isNew(copied, reading) ? ({ kind: 'copying', signal: copied, sinceMs: nowMs } as const) : known
   if (state === undefined) return undefined
   switch (state.kind) {
@@ -150,47 +143,13 @@ const isBeingCopied = (resource: Resource): boolean =>
   hasDisk(resource, 'Inconsistent') ||
   (hasDisk(resource, 'Outdated') && resource.connections.some((one) => isIn(one, 'StartingSyncT', 'SyncTarget', 'PausedSyncT')))
 
-function arising(reading: RepairReading, isSuspectPeer: (peer: string) => boolean): Suspicion | undefined {
+function arising(reading: RepairReading): Suspicion | undefined {
   const { resource, nowMs } = reading
   const rises = resource.connections.map((one) => (isWriterCandidate(one) ? one.signals?.raisedOwnDisk : undefined))
   const rise = rises.find((signal) => isNew(signal, reading) && !isOnlyReplica(reading))
-  const unshared = unsharedWrites(reading, isSuspectPeer)
-  if (unshared === 'full' || isNew(resource.signals?.resyncAbandoned, reading)) return FULL
-  const isSuspect = rise !== undefined || unshared !== undefined || accusedOf(reading) !== undefined || isSkipped(reading)
+  if (isNew(resource.signals?.resyncAbandoned, reading)) return FULL
+  const isSuspect = rise !== undefined || accusedOf(reading) !== undefined || isSkipped(reading)
   return isSuspect ? { kind: 'marks', signal: rise ?? lastSignal(reading), sinceMs: nowMs } : undefined
-}
-
-/**
- * Writes that were in flight at a cut reached only the fenced side. If no survivor has written since, both are in one generation, so DRBD
- * resyncs nothing, and the replicas would differ for good. Beside only suspect survivors, this replica must stay their source.
- */
-function unsharedWrites(reading: RepairReading, isSuspect: (peer: string) => boolean): Need | undefined {
-  const { resource, previous, self, isFenced } = reading
-  if (!isFenced(self) || previous === undefined || previous.resyncs !== resource.resyncs || !isComplete(resource)) return undefined
-  // After a shutdown, a boot or a verify, the marks may be acknowledged writes, and nothing shows that a survivor has them.
-  if (!hasDisk(previous, 'UpToDate') || reading.isDiffering) return undefined
-  const hasCurrentSurvivor = resource.connections.some(({ peer }) => reading.reportOf(peer)?.ends.some(isCurrentReplica))
-  const survivors = resource.connections.filter((one) => !isFenced(one.peer) && isComplete(one))
-  const hadMarks = ({ peer }: Connection): boolean => {
-    const before = connectionTo(previous, peer)
-    return before !== undefined && before.connectionState !== 'Connected' && markedKib(before) > 0
-  }
-  // Such writes are marked for every survivor. Marks for only one are writes that the other has too, or has sent in a resync.
-  // But a peer that was fenced with this node may have had them too, until its repair.
-  const isEqual = (one: Connection): boolean => isConnectedUpToDate(one) && !hadMarks(one) && markedKib(one) === 0
-  const hasMetSurvivor = ({ peer }: Connection): boolean =>
-    reading.reportOf(peer)?.ends.some((end) => end.isOwnUpToDate && end.isPeerUpToDate && !isFenced(end.peer)) === true
-  const isProof = (one: Connection): boolean =>
-    one.signals?.resyncedFrom === undefined
-      ? survivors.includes(one) && !reading.wasFencedWith(one.peer)
-      : survivors.includes(one) || hasMetSurvivor(one)
-  if (resource.connections.some((one) => isEqual(one) && !isSuspect(one.peer) && isProof(one))) return undefined
-  const isIdle = ({ peer, volumes, resyncs }: Connection): boolean =>
-    volumes.every(({ replicationState }) => replicationState === 'Established') && connectionTo(previous, peer)?.resyncs === resyncs
-  // Marks for only those that have missed acknowledged writes need no other cause.
-  if (previous.connections.every((one) => isDisklessPeer(one) || markedKib(one) === 0 || reading.isAwaited(one.peer))) return undefined
-  const met = survivors.find((one) => (hasCurrentSurvivor || !isSuspect(one.peer)) && hadMarks(one) && isIdle(one))
-  return met && (markedKib(met) > 0 ? 'marks' : 'full')
 }
 
 /** A writer needs one UpToDate replica for each write. If no other can have been that one, this replica has missed nothing. */
