@@ -61,6 +61,23 @@ test('a replica that learns of its fence after the writer does not accuse the su
   expect([before > 0, unsharedWrites(site), site.suspects]).toEqual([true, 0, []])
 })
 
+test('without a new generation, the hanging writes of a writer with a disk are undone on both fenced replicas', async () => {
+  const volumes = Array.from({ length: 4 }, () => ({ home: 'b1', replicas: ['a1', 'b1', 'b2'] }))
+  const site = new Site({ seed: 3, nodesOfRooms: [2, 2], hasReconnectRaces: true, volumes })
+  await site.wait(10_000)
+  site.apply({ kind: 'storage', target: 'a1', how: 'snapshot', forMs: 30_000 })
+  for (const from of ['a', 'b']) site.apply({ kind: 'cut', from, to: 'api', isOneWay: false })
+  site.apply({ kind: 'cut', from: 'a', to: 'b', isOneWay: false })
+  await site.wait(8_000)
+  const before = unsharedWrites(site)
+  site.apply({ kind: 'heal', between: ['a', 'b'] })
+  await site.wait(40_000)
+  site.apply({ kind: 'heal' })
+  site.apply({ kind: 'unfence', target: 'b' })
+  await site.wait(40_000)
+  expect([before > 0, unsharedWrites(site), site.suspects]).toEqual([true, 0, []])
+})
+
 test('a fenced replica stays out until the surviving writer is thawed', async () => {
   const volumes = [{ home: 'a2', replicas: ['a1', 'b1'] }]
   const site = new Site({ seed: 1, nodesOfRooms: [2, 2], hasReconnectRaces: true, volumes })

@@ -100,6 +100,16 @@ describe('a fenced replica with marks for a survivor', () => {
     expect(returns.map((last) => suspicionAfter([cut, afterDemotion, last]))).toEqual(['full', undefined, undefined, undefined])
   })
 
+  test('becomes suspect at the demotion of a writer with a disk, also if the marks or the event are late', () => {
+    const event = { signals: { demoted: 1, last: 1 } }
+    const asWriter = [volumeWith({ a1: AWAY }, { role: 'Primary', isFrozen: true }), volumeWith({ a1: marked }), volumeWith({ a1: {} })]
+    const beside = (own) => [
+      volumeWith({ a1: AWAY, b2: { peerRole: 'Primary' } }),
+      ...[AWAY, marked, {}].map((a1) => volumeWith({ a1, b2: {} }, own)),
+    ]
+    expect([asWriter, beside(event), beside({})].map((readings) => suspicionAfter(readings))).toEqual(['full', 'full', undefined])
+  })
+
   test.each([
     ['its agent did not see them appear', [afterDemotion, back()]],
     ['its agent found them beside the writer', [volumeWith({ a1: marked, b2: WRITER }), afterDemotion, back()]],

@@ -263,16 +263,26 @@ function missedWrites(connection: Connection, reading: AccusationReading): 'ackn
   if (isWrittenAround(resource, connection)) return 'acknowledged'
   const isOutdated = isSkippedPeer(connection)
   if ((connection.connectionState === 'Connected' && !isOutdated) || hasDisk(connection, 'Inconsistent')) return undefined
+  const isAtDemotion = isMarkedAtDemotion(connection, reading)
   // A new process has not seen the marks grow. They may be writes, unless its predecessor saw the loss of the writer.
   const hasKeptWriter = resource.connections.some((one) => isWriterWithoutDisk(one) && !reading.wasLost(one.peer))
   const mayHaveMissed = isOutdated || (hasKeptWriter && hasDisk(resource, 'UpToDate'))
-  if (previous ? !hasGainedMarks(connection, reading, true) : !mayHaveMissed || markedKib(connection) === 0) return undefined
+  const hasMissed = previous ? isAtDemotion || hasGainedMarks(connection, reading, true) : mayHaveMissed && markedKib(connection) > 0
+  if (!hasMissed) return undefined
   // A writer starts no second generation for a peer that it knows as Outdated, even if a third replica has resynced that one meanwhile.
   if (isTakenOver(connection.peer) || (resource.role === 'Primary' && !isOutdated && hasDisk(connection, 'Outdated'))) return 'acknowledged'
-  // A frozen Primary with a disk marks its own hanging writes, and sends them again.
-  if (!hasWriterWithoutDisk(reading)) return undefined
+  // A frozen Primary with a disk sends its hanging writes again, unless it is demoted.
+  if (!hasWriterWithoutDisk(reading)) return isAtDemotion && !isOutdated ? 'unshared' : undefined
   // In a migration, a demotion leaves a second Primary. A reading can also show the marks of a demotion beside the former role.
   return isOutdated || (resource.connections.some(isWriterWithoutDisk) && !reading.isJustDemoted) ? 'acknowledged' : 'unshared'
+}
+
+/** DRBD marks the writes that hung when it demotes their writer. The other replicas do so a moment later. */
+function isMarkedAtDemotion(connection: Connection, { resource, previous, isJustDemoted }: AccusationReading): boolean {
+  const before = previous && connectionTo(previous, connection.peer)
+  if (!before || markedKib(connection) <= markedKib(before) || resource.resyncs !== previous.resyncs) return false
+  const hasWriter = resource.role === 'Primary' || resource.connections.some(({ peerRole }) => peerRole === 'Primary')
+  return (isJustDemoted || previous.role === 'Primary') && !hasWriter && [resource, previous].every((one) => hasDisk(one, 'UpToDate'))
 }
 
 /** A Primary that waits to send its bitmap only marks its writes. If that hangs, a reconnect can erase the marks. */
