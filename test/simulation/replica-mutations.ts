@@ -25,9 +25,13 @@ export const replicaMutations: readonly DirectedMutation[] = [
     edits: [
       edit('domain/drbd/plan/repair.ts#planCopy', 'view.suspects.size === 0 ||', ''),
       edit('domain/drbd/plan/repair.ts#planCopy', 'view.wasJustSuspect === true', 'false'),
-      edit('domain/drbd/plan/repair.ts#planCopy', 'ends.find((end) => end.peer === self)?.repair ?? {}', "{ suspicion: 'full' }"),
-      edit('domain/drbd/plan/repair.ts#planCopy', '!view.currentReplicas().has(self)', 'view.currentReplicas().size !== 1'),
-      edit('domain/drbd/plan/repair.ts#planCopy', 'isFirstSource(view, ends)', '!view.currentReplicas().has(self)'),
+      edit(
+        'domain/drbd/plan/repair.ts#repairOf',
+        'reportOf(peer)?.find((end) => end.peer === self)?.repair ?? {}',
+        "{ suspicion: 'full' }",
+      ),
+      edit('domain/drbd/plan/repair.ts#isReadyForCopy', '!view.currentReplicas().has(self)', 'view.currentReplicas().size !== 1'),
+      edit('domain/drbd/plan/repair.ts#mayCopyAll', 'isFirstSource(view, ends)', '!view.currentReplicas().has(view.self)'),
     ],
     caughtBy: 'lost-write',
     seeds: 3,

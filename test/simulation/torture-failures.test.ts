@@ -1,7 +1,7 @@
-/** Failures of the torture test that the agents do not prevent (docs/limits.md). The model must fail on them too. */
+/** Failures of the torture test. The model must fail on those that the agents do not prevent (docs/limits.md). */
 import { expect, test } from 'vitest'
 import { bindPod } from '../../src/testbed/sim/world/api.ts'
-import { closeMesh, hasGap, isReadByWriter, type Mesh, openMesh } from '../../src/testbed/sim/world/mesh.ts'
+import { closeMesh, hasGap, isReadByWriter, type Mesh, meshSideOn, openMesh } from '../../src/testbed/sim/world/mesh.ts'
 import { Site, type SitePlan } from '../bench/site-life/site.ts'
 
 const HOUR_MS = 3_600_000
@@ -35,6 +35,13 @@ async function withSuspectsOnB1(change: Partial<SitePlan> = {}): Promise<Site> {
 
 const staleReaders = ({ world }: Site): readonly string[] =>
   world.volumes.filter((volume) => volume.sides.some((side) => hasGap(side) && isReadByWriter(volume, side))).map(({ name }) => name)
+
+test('no marks stay for a suspect that waits for its full copy, because DRBD could copy those blocks from it', async () => {
+  const site = await withSuspectsOnB1()
+  const waiting = site.world.volumes.filter((volume) => meshSideOn(volume, B1)?.disk === 'UpToDate')
+  const marks = waiting.flatMap(({ sides }) => sides.flatMap(({ ends }) => ends.map((end) => end.marks)))
+  expect([waiting.length, Math.max(...marks), site.suspects.length]).toEqual([5, 0, 6])
+})
 
 test('a VM reads a suspect replica just after an adjust', async () => {
   const site = await withSuspectsOnB1()

@@ -63,6 +63,22 @@ describe('a1 repairs the suspect replica on b1', () => {
     expect(copy('full', { outOfSyncKib: 4 })).toBe('invalidate-remote pvc-1 1 0')
   })
 
+  test('with the marked blocks while its full copy waits for its turn', () => {
+    const waiting = { mayCopyInFull: () => false }
+    const copies = [waiting, { ...waiting, lastCopy: { kind: 'copy-marked', peer: 'b1' } } as const].map((change) =>
+      copy('full', { outOfSyncKib: 4 }, change),
+    )
+    expect(copies).toEqual(['invalidate-remote pvc-1 1 0 --reset-bitmap=no', undefined])
+  })
+
+  test('in full only after the marked blocks of a second suspect', () => {
+    const reportOf = reporting({ suspicion: 'full' })
+    const copies = [4, 0].map((outOfSyncKib) =>
+      copy('full', {}, { reportOf, resource: volumeWith({ b1: {}, b2: { outOfSyncKib }, a2: WRITER }) }),
+    )
+    expect(copies).toEqual(['invalidate-remote pvc-1 3 0 --reset-bitmap=no', 'invalidate-remote pvc-1 1 0'])
+  })
+
   test('otherwise with a full copy, even just after a copy of the marks', () => {
     expect(copy('full', {}, { lastCopy: { kind: 'copy-marked', peer: 'b1' } })).toBe('invalidate-remote pvc-1 1 0')
   })

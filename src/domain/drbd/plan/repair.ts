@@ -58,53 +58,73 @@ export interface RepairView {
  * for it. If each replica is suspect, none is current, and nothing is overwritten.
  */
 export function planCopy(view: RepairView): Run | undefined {
-  const { resource, self, reportOf, lastCopy } = view
+  const { resource, self, reportOf } = view
   if (view.suspects.size === 0 || !hasDisk(resource, 'UpToDate')) return undefined
   // The frozen writer may need the target at its return.
   if (view.awaitsWriter) return undefined
   // The target may not know yet, and would need a full copy after one from a suspect.
   if (view.wasJustSuspect === true) return undefined
-  const isMigrating =
-    [resource.role, ...resource.connections.map(({ peerRole }) => peerRole)].filter((role) => role === 'Primary').length > 1
   // A report can be newer than this replica's verdict. An accusation from before an operator's choice ends within one report.
   const accusesThis = ({ peer }: Connection): boolean => accusationIn(reportOf(peer)?.find((end) => end.peer === self)) !== undefined
   if (resource.connections.some(accusesThis)) return undefined
-  const incomplete = resource.connections.filter(isIncompletePeer)
-  for (const connection of resource.connections) {
-    const { peer, peerNodeId, peerRole } = connection
-    const ends = reportOf(peer) ?? []
-    const { suspicion, hasMarks = false } = ends.find((end) => end.peer === self)?.repair ?? {}
-    const isOrdered = lastCopy?.kind === 'copy-all' ? suspicion === 'full' : lastCopy?.peer === peer && suspicion === 'marks'
-    // After its resync, a target stays Inconsistent until it reaches the writer, which may be waiting for this copy.
-    const isIdleTarget =
-      suspicion === 'full' &&
-      incomplete.includes(connection) &&
-      connection.volumes.every(({ replicationState }) => replicationState === 'Established')
-    const isAtRest =
-      [isConnectedUpToDate, isSkippedPeer, isUndecidedPeer].some((is) => is(connection)) && ends[0]?.repair?.isIncomplete !== true
-    // DRBD refuses a full copy to a Primary, and does not keep one frozen during any other. Two targets at once would pause each other.
-    const isReady = peerRole === 'Secondary' && (isAtRest || isIdleTarget) && incomplete.every((one) => one === connection)
-    if (!isReady || isOrdered || !view.currentReplicas().has(self)) continue
-    // With two Primaries, the target closes the connection and stays Inconsistent. But a migration waits for a hanging write.
-    if (isMigrating && !(suspicion === 'marks' && hasHangingWrite(view, peer))) continue
-    const command = { resource: resource.name, peer, peerNodeId, volumes: resource.volumes.map(({ volume }) => volume) }
-    if (suspicion === 'marks' && (hasMarks || markedKib(connection) > 0 || hasHangingWrite(view, peer)) && reachesWriters(view, ends))
-      return {
+  const targets = resource.connections.filter((one) => isReadyForCopy(view, one))
+  const inFull = targets.find((one) => mayCopyAll(view, one))
+  // Marks cannot wait for the turn. If the writer is lost, DRBD may copy those blocks from the suspect, and so erase their writes.
+  const marked = targets.find((one) => one !== inFull && mayCopyMarks(view, one))
+  const target = marked ?? inFull
+  if (target === undefined) return undefined
+  const { peer, peerNodeId } = target
+  const command = { resource: resource.name, peer, peerNodeId, volumes: resource.volumes.map(({ volume }) => volume) }
+  return marked
+    ? {
         kind: 'run',
         command: { kind: 'copy-marked', ...command },
         why: `the replica on ${peer} is suspect, and DRBD has marked what it lacks`,
       }
-    // Where reads cannot be turned off, the writer admits the peer only once the copy runs.
-    const mayBegin = suspicion === 'full' && (reachesWriters(view, ends) || !canStopReads(view.shown, connection))
-    const hasTurn = mayBegin && !hasUnprovenSource(view, ends) && isFirstSource(view, ends) && view.mayCopyInFull(peer)
-    if (hasTurn && !(view.isJustBack(peer) && lacksReplica(view, ends)))
-      return {
-        kind: 'run',
-        command: { kind: 'copy-all', ...command },
-        why: `the replica on ${peer} is suspect, and no marks show what it lacks`,
-      }
-  }
-  return undefined
+    : { kind: 'run', command: { kind: 'copy-all', ...command }, why: `the replica on ${peer} is suspect, and no marks show what it lacks` }
+}
+
+/** What the peer's own agent says of its replica. */
+const repairOf = ({ self, reportOf }: RepairView, peer: string): NonNullable<StorageEntry['repair']> =>
+  reportOf(peer)?.find((end) => end.peer === self)?.repair ?? {}
+
+function isReadyForCopy(view: RepairView, connection: Connection): boolean {
+  const { resource, self, reportOf, lastCopy } = view
+  const { peer, peerRole, volumes } = connection
+  const { suspicion } = repairOf(view, peer)
+  const isOrdered = lastCopy?.kind === 'copy-all' && suspicion === 'full'
+  const incomplete = resource.connections.filter(isIncompletePeer)
+  // After its resync, a target stays Inconsistent until it reaches the writer, which may be waiting for this copy.
+  const isIdleTarget =
+    suspicion === 'full' && incomplete.includes(connection) && volumes.every(({ replicationState }) => replicationState === 'Established')
+  const isAtRest =
+    [isConnectedUpToDate, isSkippedPeer, isUndecidedPeer].some((is) => is(connection)) && reportOf(peer)?.[0]?.repair?.isIncomplete !== true
+  // DRBD refuses a full copy to a Primary, and does not keep one frozen during any other. Two targets at once would pause each other.
+  const isReady = peerRole === 'Secondary' && (isAtRest || isIdleTarget) && incomplete.every((one) => one === connection)
+  if (!isReady || isOrdered || !view.currentReplicas().has(self)) return false
+  // With two Primaries, the target closes the connection and stays Inconsistent. But a migration waits for a hanging write.
+  const isMigrating = [resource.role, ...resource.connections.map((one) => one.peerRole)].filter((role) => role === 'Primary').length > 1
+  return !isMigrating || (suspicion === 'marks' && hasHangingWrite(view, peer))
+}
+
+function mayCopyMarks(view: RepairView, connection: Connection): boolean {
+  const { peer } = connection
+  const { suspicion, hasMarks = false } = repairOf(view, peer)
+  const isOrdered = view.lastCopy?.kind === 'copy-marked' && view.lastCopy.peer === peer
+  const isDue =
+    suspicion === 'marks'
+      ? hasMarks || markedKib(connection) > 0 || hasHangingWrite(view, peer)
+      : suspicion === 'full' && markedKib(connection) > 0 && !isIncompletePeer(connection)
+  return isDue && !isOrdered && reachesWriters(view, view.reportOf(peer) ?? [])
+}
+
+function mayCopyAll(view: RepairView, connection: Connection): boolean {
+  const { peer } = connection
+  const ends = view.reportOf(peer) ?? []
+  // Where reads cannot be turned off, the writer admits the peer only once the copy runs.
+  const mayBegin = repairOf(view, peer).suspicion === 'full' && (reachesWriters(view, ends) || !canStopReads(view.shown, connection))
+  const hasTurn = mayBegin && !hasUnprovenSource(view, ends) && isFirstSource(view, ends) && view.mayCopyInFull(peer)
+  return hasTurn && !(view.isJustBack(peer) && lacksReplica(view, ends))
 }
 
 /** A diskless writer has no marks of its own, so this is all that its flag can mean. */
