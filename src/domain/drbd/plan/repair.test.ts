@@ -71,6 +71,14 @@ describe('a1 repairs the suspect replica on b1', () => {
     expect(copies).toEqual(['invalidate-remote pvc-1 1 0 --reset-bitmap=no', undefined])
   })
 
+  test('but not with those of a waiting replica that is Outdated, or that has an earlier source', () => {
+    const waiting = { mayCopyInFull: () => false }
+    const reportOf = () => ['a0', 'a1', 'a2'].map((peer) => storageEntry(peer, { repair: { suspicion: 'full' } }))
+    const second = { ...waiting, reportOf, currentReplicas: () => new Set(['a0', 'a1']) }
+    expect(copy('full', { outOfSyncKib: 4, peerDiskState: 'Outdated' }, waiting)).toBeUndefined()
+    expect(copy('full', { outOfSyncKib: 4 }, second)).toBeUndefined()
+  })
+
   test('in full only after the marked blocks of a second suspect', () => {
     const reportOf = reporting({ suspicion: 'full' })
     const copies = [4, 0].map((outOfSyncKib) =>
@@ -113,6 +121,7 @@ describe('a1 repairs the suspect replica on b1', () => {
       {},
       { resource: volumeWith({ b1: {}, b2: { peerDiskState: 'Inconsistent', replicationState: 'SyncSource' }, a2: WRITER }) },
     ],
+    ['a resync to a third replica begins', {}, { resource: volumeWith({ b1: {}, b2: { replicationState: 'WFBitMapS' }, a2: WRITER }) }],
     ['a resync runs', {}, { reportOf: reporting({ suspicion: 'full', isIncomplete: true }) }],
     ['the writer does not reach b1', {}, { reportOf: reporting({ suspicion: 'full' }, false) }],
     ['a1 has lost the writer', {}, { awaitsWriter: true }],

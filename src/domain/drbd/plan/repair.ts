@@ -9,6 +9,7 @@ import {
   isConnectedUpToDate,
   isDiskless,
   isDisklessPeer,
+  isIn,
   isIncompletePeer,
   isSkippedPeer,
   isUndecidedPeer,
@@ -93,14 +94,14 @@ function isReadyForCopy(view: RepairView, connection: Connection): boolean {
   const { peer, peerRole, volumes } = connection
   const { suspicion } = repairOf(view, peer)
   const isOrdered = lastCopy?.kind === 'copy-all' && suspicion === 'full'
-  const incomplete = resource.connections.filter(isIncompletePeer)
+  const targets = resource.connections.filter((one) => isIncompletePeer(one) || isIn(one, 'StartingSyncS', 'WFBitMapS'))
   // After its resync, a target stays Inconsistent until it reaches the writer, which may be waiting for this copy.
   const isIdleTarget =
-    suspicion === 'full' && incomplete.includes(connection) && volumes.every(({ replicationState }) => replicationState === 'Established')
+    suspicion === 'full' && isIncompletePeer(connection) && volumes.every(({ replicationState }) => replicationState === 'Established')
   const isAtRest =
     [isConnectedUpToDate, isSkippedPeer, isUndecidedPeer].some((is) => is(connection)) && reportOf(peer)?.[0]?.repair?.isIncomplete !== true
   // DRBD refuses a full copy to a Primary, and does not keep one frozen during any other. Two targets at once would pause each other.
-  const isReady = peerRole === 'Secondary' && (isAtRest || isIdleTarget) && incomplete.every((one) => one === connection)
+  const isReady = peerRole === 'Secondary' && (isAtRest || isIdleTarget) && targets.every((one) => one === connection)
   if (!isReady || isOrdered || !view.currentReplicas().has(self)) return false
   // With two Primaries, the target closes the connection and stays Inconsistent. But a migration waits for a hanging write.
   const isMigrating = [resource.role, ...resource.connections.map((one) => one.peerRole)].filter((role) => role === 'Primary').length > 1
@@ -111,11 +112,13 @@ function mayCopyMarks(view: RepairView, connection: Connection): boolean {
   const { peer } = connection
   const { suspicion, hasMarks = false } = repairOf(view, peer)
   const isOrdered = view.lastCopy?.kind === 'copy-marked' && view.lastCopy.peer === peer
+  const ends = view.reportOf(peer) ?? []
+  // An Outdated replica that needs a full copy gets no writes, and would become readable.
   const isDue =
     suspicion === 'marks'
       ? hasMarks || markedKib(connection) > 0 || hasHangingWrite(view, peer)
-      : suspicion === 'full' && markedKib(connection) > 0 && !isIncompletePeer(connection)
-  return isDue && !isOrdered && reachesWriters(view, view.reportOf(peer) ?? [])
+      : suspicion === 'full' && markedKib(connection) > 0 && isConnectedUpToDate(connection) && isFirstSource(view, ends)
+  return isDue && !isOrdered && reachesWriters(view, ends)
 }
 
 function mayCopyAll(view: RepairView, connection: Connection): boolean {

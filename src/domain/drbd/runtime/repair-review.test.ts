@@ -110,6 +110,18 @@ describe('a fenced replica with marks for a survivor', () => {
     expect([asWriter, beside(event), beside({})].map((readings) => suspicionAfter(readings))).toEqual(['full', 'full', undefined])
   })
 
+  test('is not overwritten if they appeared at the loss of the writer, just after another one was demoted', () => {
+    const migrated = { signals: { demoted: 1, last: 1 } }
+    const lost: End = { ...WRITER, ...AWAY, losses: 1 }
+    const ends = [
+      { a1: AWAY, b2: WRITER },
+      { a1: AWAY, b2: lost },
+      { a1: marked, b2: lost },
+      { a1: {}, b2: lost },
+    ]
+    expect(suspicionAfter(ends.map((one) => volumeWith(one, migrated)))).toBeUndefined()
+  })
+
   test.each([
     ['its agent did not see them appear', [afterDemotion, back()]],
     ['its agent found them beside the writer', [volumeWith({ a1: marked, b2: WRITER }), afterDemotion, back()]],

@@ -1,5 +1,5 @@
 /** Applies the rules for suspect replicas to one reading of a volume. Adapter shell. */
-import { type Connection, isSameData, isDisklessPeer } from '../model.ts'
+import { type Connection, isConnectedTo, isSameData, isDisklessPeer } from '../model.ts'
 import { isCurrentReplica } from '../../../consensus/wire/storage-report.ts'
 import { SUSPICION_SETTLE_MS } from '../times.ts'
 import {
@@ -48,6 +48,9 @@ export function reviewRepair(volume: UpVolume, volumes: Volumes, facts: RepairFa
     true,
   )
   if (isNew(resource.signals?.demoted, { previous })) volume.demotedAtMs = nowMs
+  // DRBD also marks the recent writes of a lost Primary, which every replica has.
+  const isLostWriter = ({ peer, peerRole }: Connection): boolean => peerRole === 'Primary' && !isConnectedTo(resource, peer)
+  if (previous?.connections.some(isLostWriter)) volume.demotedAtMs = -Infinity
   const reading = {
     self,
     reportOf,
