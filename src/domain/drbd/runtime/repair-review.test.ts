@@ -110,6 +110,14 @@ describe('a fenced replica with marks for a survivor', () => {
     expect([asWriter, beside(event), beside({})].map((readings) => suspicionAfter(readings))).toEqual(['full', 'full', undefined])
   })
 
+  test('becomes suspect also if a reading showed them just before its own demotion, unless it was not frozen', () => {
+    const readings = (isFrozen: boolean) => [
+      ...[AWAY, marked].map((a1) => volumeWith({ a1 }, { role: 'Primary', isFrozen })),
+      ...[marked, {}].map((a1) => volumeWith({ a1 })),
+    ]
+    expect([true, false].map((isFrozen) => suspicionAfter(readings(isFrozen)))).toEqual(['full', undefined])
+  })
+
   test('is not overwritten if they appeared at the loss of the writer, just after another one was demoted', () => {
     const migrated = { signals: { demoted: 1, last: 1 } }
     const lost: End = { ...WRITER, ...AWAY, losses: 1 }

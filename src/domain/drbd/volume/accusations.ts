@@ -280,7 +280,9 @@ function missedWrites(connection: Connection, reading: AccusationReading): 'ackn
 /** DRBD marks the writes that hung when it demotes their writer. The other replicas do so a moment later. */
 function isMarkedAtDemotion(connection: Connection, { resource, previous, isJustDemoted }: AccusationReading): boolean {
   const before = previous && connectionTo(previous, connection.peer)
-  if (!before || markedKib(connection) <= markedKib(before) || resource.resyncs !== previous.resyncs) return false
+  if (!before || resource.resyncs !== previous.resyncs) return false
+  // A reading during the demotion shows the marks beside the former role.
+  if (markedKib(connection) <= (previous.role === 'Primary' && previous.suspended.fencing ? 0 : markedKib(before))) return false
   const hasWriter = resource.role === 'Primary' || resource.connections.some(({ peerRole }) => peerRole === 'Primary')
   return (isJustDemoted || previous.role === 'Primary') && !hasWriter && [resource, previous].every((one) => hasDisk(one, 'UpToDate'))
 }
