@@ -1,7 +1,8 @@
 /** Failures of the torture test. The model must fail on those that the agents do not prevent (docs/limits.md). */
 import { expect, test } from 'vitest'
 import { bindPod } from '../../src/testbed/sim/world/api.ts'
-import { closeMesh, hasGap, isReadByWriter, type Mesh, meshSideOn, openMesh } from '../../src/testbed/sim/world/mesh.ts'
+import { closeMesh, hasGap, isReadByWriter, type Mesh, openMesh } from '../../src/testbed/sim/world/mesh.ts'
+import { contains } from '../../src/testbed/sim/world/writes.ts'
 import { Site, type SitePlan } from '../bench/site-life/site.ts'
 
 const HOUR_MS = 3_600_000
@@ -21,13 +22,14 @@ async function cutStorage(site: Site, from: string, to: string, forMs: number): 
 }
 
 /** The writers resume without b1 in their old data generation, so its replicas wait for a full copy when it is back. */
-async function withSuspectsOnB1(change: Partial<SitePlan> = {}): Promise<Site> {
+async function withSuspectsOnB1(change: Partial<SitePlan> = {}, isSuspended = false): Promise<Site> {
   const site = await siteOf(change)
   site.apply({ kind: 'power-off', target: 'b1' })
   await site.wait(3_000)
   await cutStorage(site, 'a2', 'a1', 3_000)
   site.apply({ kind: 'heal' })
   await site.wait(30_000)
+  if (isSuspended) site.apply({ kind: 'suspension', isSuspended })
   site.apply({ kind: 'power-on', target: 'b1' })
   await site.wait(60_000)
   return site
@@ -36,11 +38,16 @@ async function withSuspectsOnB1(change: Partial<SitePlan> = {}): Promise<Site> {
 const staleReaders = ({ world }: Site): readonly string[] =>
   world.volumes.filter((volume) => volume.sides.some((side) => hasGap(side) && isReadByWriter(volume, side))).map(({ name }) => name)
 
-test('no marks stay for a suspect that waits for its full copy, because DRBD could copy those blocks from it', async () => {
-  const site = await withSuspectsOnB1()
-  const waiting = site.world.volumes.filter((volume) => meshSideOn(volume, B1)?.disk === 'UpToDate')
-  const marks = waiting.flatMap(({ sides }) => sides.flatMap(({ ends }) => ends.map((end) => end.marks)))
-  expect([waiting.length, Math.max(...marks), site.suspects.length]).toEqual([5, 0, 6])
+test.each([
+  ['keeps its writes if the marked blocks were copied', false],
+  ['loses its marked writes under suspend', true],
+])('if the last write of a crashed VM reached only a waiting suspect, the other replica %s', async (_, isSuspended) => {
+  const site = await withSuspectsOnB1({}, isSuspended)
+  await cutStorage(site, 'a2', 'a1', 500)
+  site.apply({ kind: 'power-off', target: 'a2' })
+  await site.wait(10_000)
+  const lost = site.world.volumes.filter(({ sides, acknowledged }) => !sides.some(({ head }) => contains(head, acknowledged)))
+  expect(lost.length).toBe(isSuspended ? 6 : 0)
 })
 
 test('a VM reads a suspect replica just after an adjust', async () => {

@@ -131,7 +131,7 @@ export function loseEnd(mesh: Mesh, side: MeshSide, end: MeshEnd, events: Pick<M
   end.keepsTurn = false
   end.signals = { ...end.signals, returnedInTime: undefined }
   signal(mesh, side, end.isPeerPrimary || meshSideOn(mesh, end.peer)?.part === 'replica' ? 'disturbed' : 'last')
-  if (end.isPeerPrimary) loseWriter(mesh, side)
+  if (end.isPeerPrimary) loseWriter(mesh, side, meshSideOn(mesh, end.peer))
   const marksLate = mesh.hasReconnectRaces === true && end.isPeerPrimary && meshSideOn(mesh, end.peer)?.part !== 'replica'
   for (const one of side.ends) one.hasUnsavedMarks = marksLate && one.connection !== 'Connected' && one.marks > 0
   if (side.resyncsFrom === end.peer) side.resyncsFrom = undefined
@@ -150,7 +150,7 @@ export function loseEnd(mesh: Mesh, side: MeshSide, end: MeshEnd, events: Pick<M
 }
 
 /** Two replicas of one generation clear their marks when one of them loses the writer. */
-function loseWriter(mesh: Mesh, side: MeshSide): void {
+function loseWriter(mesh: Mesh, side: MeshSide, writer: MeshSide | undefined): void {
   side.hasPendingWrite = false
   if (side.unsharedWrite === 'marked') for (const end of absentReplicas(mesh, side)) end.marks ||= 1
   const isSource = side.disk === 'UpToDate' && !side.isPrimary
@@ -158,9 +158,21 @@ function loseWriter(mesh: Mesh, side: MeshSide): void {
   for (const peer of linkedPeers(mesh, side)) {
     if (peer.disk === 'Diskless' || side.disk === 'Diskless') continue
     signal(mesh, peer, 'disturbed')
-    if (peer.claim === side.claim && !peer.isPrimary && ![side.disk, peer.disk].includes('Inconsistent')) clearMarks(side, peer)
+    if (peer.claim !== side.claim || peer.isPrimary || [side.disk, peer.disk].includes('Inconsistent')) continue
+    const isCrash = mesh.hasReconnectRaces === true && writer?.isUp === false && writer.part !== 'replica'
+    const behind = [side, peer].find((one) => isCrash && isOverwritten(one, one === side ? peer : side))
+    if (behind) Object.assign(behind, { disk: 'Inconsistent', syncSource: (behind === side ? peer : side).node, syncedAtMs: 0 })
+    else clearMarks(side, peer)
   }
 }
+
+/** Seen on DRBD 9.3.3: it copies the marked blocks from the replica that got the crashed writer's last write, even if that lacks them. */
+const isOverwritten = (side: MeshSide, ahead: MeshSide): boolean =>
+  ahead.hasHangingWrite === true &&
+  side.hasHangingWrite !== true &&
+  ahead.disk === 'UpToDate' &&
+  hasGap(ahead) &&
+  (endTo(side, ahead.node)?.marks ?? 0) > 0
 
 export function saveMarks({ ends }: MeshSide): void {
   for (const end of ends) end.hasUnsavedMarks = false

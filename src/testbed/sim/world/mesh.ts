@@ -108,6 +108,8 @@ export interface MeshSide {
   staleVerdictSinceMs?: number | undefined
   /** A write that hung had reached its disk before that failed. It waits for the acknowledgement until the writer writes or is lost. */
   hasPendingWrite?: boolean
+  /** The write that hangs has reached it. */
+  hasHangingWrite?: boolean
   /** Its resync will end without some blocks, which nothing marks. */
   isCutShort?: boolean
   /** Its next resync copies every block. */
@@ -456,6 +458,7 @@ export function writeToMesh(mesh: Mesh, node: number, { passes, isLostFor, nowMs
     if (end.connection !== 'Connected') continue
     const peer = passes(node, end.peer) ? linkedPeer(mesh, side, end) : undefined
     if (!peer?.isUp) {
+      if (!side.isHanging) for (const one of mesh.sides) one.hasHangingWrite = one.isUp && passes(node, one.node)
       side.isHanging = true
       side.isHangingOnTarget = side.disk === 'Inconsistent'
       return false
@@ -471,7 +474,7 @@ export function writeToMesh(mesh: Mesh, node: number, { passes, isLostFor, nowMs
   if (mirrors.length === 0 && side.disk !== 'UpToDate') mirrors = skipped.filter((one) => one.missesNextWrite === true).slice(0, 1)
   skipped = skipped.filter((one) => !mirrors.includes(one))
   for (const one of skipped) if (one.missesNextWrite === true) one.missedAtMs ??= nowMs
-  for (const one of mesh.sides) one.missesNextWrite = one.hasPendingWrite = false
+  for (const one of mesh.sides) one.missesNextWrite = one.hasPendingWrite = one.hasHangingWrite = false
   const absent = side.ends.filter(({ connection, peer }) => connection !== 'Connected' && side.mirrors?.includes(peer))
   if (side.newGeneration === 'cancelled' && absent.length > 0) side.leftOut ??= absent.map(({ peer }) => peer)
   if (side.leftOut !== undefined && mirrors.length > 0) {
