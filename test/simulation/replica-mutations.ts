@@ -28,7 +28,7 @@ export const replicaMutations: readonly DirectedMutation[] = [
       edit(
         'domain/drbd/plan/repair.ts#repairOf',
         'reportOf(peer)?.find((end) => end.peer === self)?.repair ?? {}',
-        "{ suspicion: 'full' }",
+        "({ suspicion: 'full' })",
       ),
       edit('domain/drbd/plan/repair.ts#isReadyForCopy', '!view.currentReplicas().has(self)', 'view.currentReplicas().size !== 1'),
       edit('domain/drbd/plan/repair.ts#mayCopyAll', 'isFirstSource(view, ends)', '!view.currentReplicas().has(view.self)'),
