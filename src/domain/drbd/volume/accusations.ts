@@ -265,8 +265,8 @@ function missedWrites(connection: Connection, reading: AccusationReading): 'ackn
   if ((connection.connectionState === 'Connected' && !isOutdated) || hasDisk(connection, 'Inconsistent')) return undefined
   const isAtDemotion = isMarkedAtDemotion(connection, reading)
   // A new process has not seen the marks grow. They may be writes, unless its predecessor saw the loss of the writer.
-  const hasKeptWriter = resource.connections.some((one) => isWriterWithoutDisk(one) && !reading.wasLost(one.peer))
-  const mayHaveMissed = isOutdated || (hasKeptWriter && hasDisk(resource, 'UpToDate'))
+  const hasSteadyWriter = resource.connections.some((one) => isWriterWithoutDisk(one) && !reading.wasLost(one.peer))
+  const mayHaveMissed = isOutdated || (hasSteadyWriter && hasDisk(resource, 'UpToDate'))
   const hasMissed = previous ? isAtDemotion || hasGainedMarks(connection, reading, true) : mayHaveMissed && markedKib(connection) > 0
   if (!hasMissed) return undefined
   // A writer starts no second generation for a peer that it knows as Outdated, even if a third replica has resynced that one meanwhile.

@@ -149,7 +149,7 @@ export function loseEnd(mesh: Mesh, side: MeshSide, end: MeshEnd, events: Pick<M
   events.frozen(mesh, side)
 }
 
-/** Two replicas of one generation clear their marks when one of them loses the writer. */
+/** Two replicas of one generation clear their marks when one of them loses the writer, or one overwrites the other. */
 function loseWriter(mesh: Mesh, side: MeshSide, writer: MeshSide | undefined): void {
   side.hasPendingWrite = false
   if (side.unsharedWrite === 'marked') for (const end of absentReplicas(mesh, side)) end.marks ||= 1
