@@ -123,7 +123,7 @@ function startGeneration(mesh: Mesh, side: MeshSide): void {
 
 /** Seen on DRBD 9.3.3: the write that hung stays on the replicas that the writer still had. They mark it at its demotion or loss. */
 function leaveUnsharedWrite(mesh: Mesh, writer: MeshSide, isNoticed: boolean): void {
-  if (!writer.isHanging || mesh.hasReconnectRaces !== true) return
+  if (!writer.isHanging || writer.hasWritten === false || mesh.hasReconnectRaces !== true) return
   for (const side of mirrorsOf(mesh, writer)) {
     const absent = absentReplicas(mesh, side)
     if (absent.length > 0) side.unsharedWrite ??= 'marked'

@@ -108,6 +108,8 @@ export interface MeshSide {
   staleVerdictSinceMs?: number | undefined
   /** A write that hung had reached its disk before that failed. It waits for the acknowledgement until the writer writes or is lost. */
   hasPendingWrite?: boolean
+  /** Since its promotion. By DRBD's source, the first write reaches no disk until every connected peer has answered a ping. */
+  hasWritten?: boolean
   /** The write that hangs has reached it. */
   hasHangingWrite?: boolean
   /** Its resync will end without some blocks, which nothing marks. */
@@ -412,6 +414,7 @@ export function openMesh(mesh: Mesh, node: number): void {
   if (!side) return
   mesh.changes += 1
   side.isPrimary = true
+  side.hasWritten = false
   side.leftOut = undefined
   side.mirrors = undefined
   if (side.disk === 'Consistent' && mesh.hasReconnectRaces === true) for (const end of side.ends) end.isFragile = end.isPeerIncomplete
@@ -513,6 +516,7 @@ export function writeToMesh(mesh: Mesh, node: number, { passes, isLostFor, nowMs
     for (const other of mesh.sides)
       if (other.isPrimary && other.disk === 'Diskless' && feedOf(mesh, other)?.claim === claim) other.claim = claim
   side.isHanging = false
+  side.hasWritten = true
   side.newGeneration = undefined
   acknowledge(mesh, side, written, isLostFor, nowMs)
   return true
