@@ -28,7 +28,7 @@ import {
 } from '../model.ts'
 import { CUT_SPREAD_MS, HOLD_SETTLE_MS, MAX_HOLD_MS, MAX_WRITER_WAIT_MS, REPORT_AGE_MS } from '../times.ts'
 import { isFreezing } from '../volume/freeze-mode.ts'
-import { isConfirmed, type ReplicaMemory } from '../volume/memory.ts'
+import { isConfirmed, lostAtMsOf, type ReplicaMemory } from '../volume/memory.ts'
 import { isWriting } from '../volume/old-generation.ts'
 import type { SavedVolume } from '../volume/saved-volume.ts'
 import type { PeerReport } from '../volume/suspicion.ts'
@@ -54,9 +54,9 @@ export interface HoldFacts {
 
 type HoldTimes = Pick<HoldFacts, 'memory' | 'firstReadAtMs' | 'nowMs'>
 
-/** The firewall learns of a loss before the memory does. A loss that no agent saw counts from the first reading. */
-function lostAtMsOf({ memory, firstReadAtMs, nowMs }: HoldTimes, peer: string): number {
-  const { lostAtMs = nowMs } = memory?.get(peer) ?? { lostAtMs: -Infinity }
+/** A loss that no agent saw counts from the first reading. */
+function heldSinceMs({ memory, firstReadAtMs, nowMs }: HoldTimes, peer: string): number {
+  const lostAtMs = lostAtMsOf(memory, peer, nowMs)
   return lostAtMs === -Infinity ? firstReadAtMs : lostAtMs
 }
 
@@ -69,7 +69,7 @@ function lostWriters(facts: HoldFacts): readonly Connection[] {
   if (resource.role !== 'Secondary' || isDiskless(resource)) return []
   return resource.connections.filter((one) => {
     const { primaryInEpoch = -1 } = memory?.get(one.peer) ?? {}
-    const isLost = primaryInEpoch >= lastFence && nowMs - lostAtMsOf(facts, one.peer) < MAX_HOLD_MS && one.connectionState !== 'Connected'
+    const isLost = primaryInEpoch >= lastFence && nowMs - heldSinceMs(facts, one.peer) < MAX_HOLD_MS && one.connectionState !== 'Connected'
     return isLost && mayHold(facts, one) && endsSince(facts, one.peer, one.peer)?.some(({ isPrimary }) => isPrimary) !== false
   })
 }
@@ -103,7 +103,7 @@ export function afterCut(
 /** What a node has reported since that writer was lost. */
 function endsSince(facts: HoldFacts, writer: string, node: string): readonly StorageEntry[] | undefined {
   const report = facts.reportOf(node)
-  return report && report.receivedAtMs > lostAtMsOf(facts, writer) ? report.ends : undefined
+  return report && report.receivedAtMs > heldSinceMs(facts, writer) ? report.ends : undefined
 }
 
 /**
@@ -122,7 +122,7 @@ export function waitingWriters(facts: HoldFacts): ReadonlySet<string> {
     [resource, ...connected].every(isComplete) &&
     connected.every((one) => one.peerRole === 'Secondary' && mayHold(facts, one)) &&
     !resource.connections.some((one) => hasDisk(one, 'Inconsistent'))
-  const isWaiting = (one: Connection): boolean => isDisklessPeer(one) && nowMs - lostAtMsOf(facts, one.peer) < MAX_WRITER_WAIT_MS
+  const isWaiting = (one: Connection): boolean => isDisklessPeer(one) && nowMs - heldSinceMs(facts, one.peer) < MAX_WRITER_WAIT_MS
   return mayPart ? namesOf(lostWriters(facts).filter(isWaiting)) : NOBODY
 }
 
@@ -232,7 +232,7 @@ export function planHold(
   const open = unclosed.find(isDisklessPeer) ?? unclosed.find(({ connectionState }) => connectionState === 'Connected') ?? unclosed[0]
   const isJustLost = ({ peer, connectionState }: Connection): boolean => {
     const beganHold = memory?.get(peer)?.primaryInEpoch !== undefined || peer === open?.peer
-    return beganHold && connectionState !== 'Connected' && nowMs - lostAtMsOf(facts, peer) < HOLD_SETTLE_MS
+    return beganHold && connectionState !== 'Connected' && nowMs - heldSinceMs(facts, peer) < HOLD_SETTLE_MS
   }
   if (open === undefined || (hasFirewall && connections.some(isJustLost))) return undefined
   const { peer, peerNodeId } = open

@@ -8,8 +8,9 @@
 import type { StorageEntry } from '../../../consensus/wire/storage-report.ts'
 import type { NextStep } from '../commands.ts'
 import { type Connection, hasDisk, isConnectedUpToDate, isDisklessPeer, type Resource } from '../model.ts'
+import { CUT_SPREAD_MS } from '../times.ts'
 import { optionsOf } from '../volume/freeze-mode.ts'
-import type { ReplicaMemory } from '../volume/memory.ts'
+import { lostAtMsOf, type ReplicaMemory } from '../volume/memory.ts'
 import type { SurvivorView } from './survivor-view.ts'
 
 /** Not saved, because a second attempt changes nothing. */
@@ -57,14 +58,16 @@ const wasFrozen = ({ resource, memory, fenced, statedFreezeMode }: Omit<Generati
   )
 
 /** Whether a current replica keeps this fenced one out, because the generation is about to start. */
-export function awaitsGeneration(facts: GenerationFacts, isDue: boolean, lost: Connection): boolean {
+export function awaitsGeneration(facts: GenerationFacts, isDue: boolean, lost: Connection, nowMs: number): boolean {
   const { resource, memory, reportOf } = facts
   if (lost.connectionState === 'Connected' || isDisklessPeer(lost) || resource.role === 'Primary' || !wasFrozen(facts)) return false
   const writers = resource.connections.filter(({ peerRole }) => peerRole === 'Primary')
+  const lostAtMs = lostAtMsOf(memory, lost.peer, nowMs)
   // A writer that has lost this replica too resumes in its old generation, and waits for the fenced one (survivor.ts).
   const startsAtThaw = ({ peer }: Connection): boolean =>
-    (memory.get(peer)?.connectedAtMs ?? Infinity) <= (memory.get(lost.peer)?.lostAtMs ?? -Infinity) &&
-    reportOf(peer)?.some(({ isFrozen }) => isFrozen) !== false
+    (memory.get(peer)?.connectedAtMs ?? Infinity) <= lostAtMs &&
+    // The writer notices the same cut by its own timer.
+    (nowMs - lostAtMs < CUT_SPREAD_MS || reportOf(peer)?.some(({ isFrozen }) => isFrozen) !== false)
   return isDue || writers.some(startsAtThaw)
 }
 

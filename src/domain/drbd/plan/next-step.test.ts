@@ -2,6 +2,7 @@ import { describe, expect, test } from 'vitest'
 import { keptAfter, planFactsOf, planned, snapshotOf } from '../../../../test/support/drbd-node.ts'
 import { agent, fencing, first, heartbeat } from '../../../../test/support/protocol-states.ts'
 import { recordedStatus, remembered } from '../../../../test/support/survivor-views.ts'
+import { memberOf } from '../../../consensus/protocol/membership.ts'
 import { NO_REPORTS, withPage } from '../../../consensus/wire/storage-report.ts'
 import type { Resource } from '../model.ts'
 import { Volume } from '../runtime/volume.ts'
@@ -9,7 +10,8 @@ import { CUT_SPREAD_MS } from '../times.ts'
 import { blockedConnections, nextStep } from './next-step.ts'
 import { ownEntries } from '../volume/report.ts'
 import { beforeCommand } from '../volume/saved-volume.ts'
-import { AWAY, volumeWith, WRITER } from '../../../../test/support/repair-readings.ts'
+import { AWAY, type End, volumeWith, WRITER } from '../../../../test/support/repair-readings.ts'
+import { storageEntry } from '../../../../test/support/storage-entry.ts'
 
 /** a1 and b1 have replicas, and b2 is the tie-breaker. */
 const secondary = recordedStatus('tie-breaker-1-healthy')
@@ -115,6 +117,43 @@ describe('fenced peers that have returned and killed their workloads', () => {
     const diskless: Resource = { ...writer, volumes: writer.volumes.map((one) => ({ ...one, diskState: 'Diskless', isClient: true })) }
     expect(planned(facts, writer)).not.toMatch(/^disconnect/)
     expect(planned(facts, diskless)).toBe('disconnect vm-03 1 --force')
+  })
+
+  describe('are kept out again if they are lost beside a writer on another node', () => {
+    function isBlocked(b1: End, lostAtMs: number | undefined, { isFrozen = false, hasConnected = true } = {}): boolean {
+      const resource = volumeWith({ b1, a2: WRITER })
+      const facts = factsWith(['b1'], resource)
+      const membership = fencing(first, 'b1')
+      const entries = [storageEntry('b1', { resource: resource.name, isPrimary: true, isFrozen })]
+      const report = { kind: 'storage-report', epoch: membership.epoch, sequence: 1, page: 0, pages: 1, entries } as const
+      const reports = withPage(facts.reports, { ...memberOf(membership, 'a2'), life: '1' }, report, 2_000)
+      const connectedAtMs = -20_000
+      const memory = new Map([
+        ...remembered(['b1'], { lostAtMs, connectedAtMs }),
+        ...remembered(['a2'], { lostAtMs: undefined, connectedAtMs }),
+      ])
+      const verdict = { kind: 'current', epoch: membership.epoch, bases: new Map() } as const
+      const saved = { ...facts.saved, memory, verdict, stated: new Map([['b1', first.epoch]]) }
+      const snapshot = { ...snapshotOf(resource), cutAtMs: new Map([['b1', lostAtMs ?? 2_000]]) }
+      const later = { ...facts, saved, reports, learnedAtMs: -60_000, hasConnected: () => hasConnected }
+      return blockedConnections(later, membership, snapshot, resource).some(({ peer }) => peer === 'b1')
+    }
+
+    test('until the writer has had the time to notice the cut', () => {
+      expect([isBlocked(AWAY, 1), isBlocked(AWAY, 0)]).toEqual([true, false])
+    })
+
+    test('while the writer is frozen, for at most ten seconds', () => {
+      expect([-7_999, -8_000].map((lostAtMs) => isBlocked(AWAY, lostAtMs, { isFrozen: true }))).toEqual([true, false])
+    })
+
+    test('before a reading has shown the loss', () => {
+      expect(isBlocked({}, undefined)).toBe(true)
+    })
+
+    test('but not while the connection that was just ordered comes up', () => {
+      expect(isBlocked(AWAY, 1, { hasConnected: false })).toBe(false)
+    })
   })
 
   test('delay the thaw by a ping timeout if they are lost again', () => {

@@ -79,8 +79,9 @@ export function blockedConnections(
   const holdsOf = (one: Resource) => [holdOf(facts, membership, one), holdOf(facts, membership, one, waitingWriters)]
   const held = [...holdsOf(resource), ...(expected ? holdsOf(expected) : []), facts.unready]
   if (held.every(({ size }) => size === 0) && fencedNodes(membership).length + facts.saved.touched.size === 0) return []
-  const view = connectionView(facts, membership, resource)
-  return resource.connections.filter(({ peer }) => held.some((peers) => peers.has(peer)) || targetState(view, peer) === 'disconnected')
+  const views = [resource, ...(expected ? [expected] : [])].map((one) => connectionView(facts, membership, one))
+  const isKeptOut = (peer: string): boolean => views.some((view) => targetState(view, peer) === 'disconnected')
+  return resource.connections.filter(({ peer }) => held.some((peers) => peers.has(peer)) || isKeptOut(peer))
 }
 
 interface Situation {

@@ -33,6 +33,7 @@ import { heldPeers } from './hold.ts'
 import { awaitsGeneration } from './new-generation.ts'
 import { canStopReads, type RepairView } from './repair.ts'
 import { awaitsSource } from './return-order.ts'
+import { lostAtMsOf } from '../volume/memory.ts'
 import { lateReplicas } from '../volume/old-generation.ts'
 import type { Refusals } from '../volume/refusals.ts'
 import type { Stalls } from '../volume/stalls.ts'
@@ -80,6 +81,8 @@ export interface PlanFacts {
   /** See `ConnectionView`. */
   readonly tried: ReadonlySet<string>
   readonly ordered: ReadonlySet<string>
+  /** Whether the connection that this agent ordered has come up since, even if it is lost again. */
+  readonly hasConnected?: (peer: string) => boolean
   /** This agent has killed the volume's pods, and their writes still wait (frozen-writers.ts). */
   readonly isKilled: boolean
   /** See consistent-source.ts. */
@@ -119,8 +122,11 @@ export function connectionView(facts: PlanFacts, membership: Membership, resourc
   const { level, isVerified } = state.process.containment
   const killed = membership.members.filter((member) => hasKilled(facts, member)).map(({ node }) => node)
   const demoted = killed.filter((node) => isIdle(facts, membership, name, node))
+  // An admission is for one connection.
+  const isAdmitted = (node: NodeId): boolean =>
+    facts.ordered.has(node) && (isConnectedTo(resource, node) || facts.hasConnected?.(node) !== true)
   const mayBeAdmitted = (node: NodeId): boolean =>
-    (facts.ordered.has(node) || !isTooEarly(facts, membership, resource, node, demoted)) && mayBeRead(facts, membership, resource, node)
+    (isAdmitted(node) || !isTooEarly(facts, membership, resource, node, demoted)) && mayBeRead(facts, membership, resource, node)
   const mayRejoin = (node: NodeId): boolean =>
     (demoted.includes(node) && (isFenced || mayBeAdmitted(node))) || isInGrace(facts, resource, node)
   const { touched } = saved
@@ -166,12 +172,14 @@ function isTooEarly(facts: PlanFacts, membership: Membership, resource: Resource
   const heardForMs = (peer: string): number => nowMs - Math.max(learnedAtMs, facts.firstReports?.get(peer)?.receivedAtMs ?? -Infinity)
   if (formatOf(membership) >= FORMAT_WITH_VERDICTS && awaitsSource({ resource, fenceOf, reportOf, heardForMs }, lost)) return true
   // The time does not count from the fence, because the takeover may get its proof only with the node's return.
-  if (heardForMs(node) >= MAX_GENERATION_WAIT_MS || !isStillCurrent(saved.verdict, membership, self)) return false
+  const lostForMs = nowMs - lostAtMsOf(memory, node, nowMs)
+  if (Math.min(heardForMs(node), lostForMs) >= MAX_GENERATION_WAIT_MS || !isStillCurrent(saved.verdict, membership, self)) return false
   const statedFreezeMode = statedPeers(saved, membership)
   return awaitsGeneration(
     { resource: withoutOwnPromotion(facts, resource), self, memory, fenced, statedFreezeMode, reportOf },
     facts.isNewGenerationDue,
     lost,
+    nowMs,
   )
 }
 

@@ -265,6 +265,7 @@ export class VolumeReview {
       isInUse: () => hasPod(volume.name) || volume.mayBeOpen(volume.resource, nowMs()),
       tried: volume.tried(nowMs()),
       ordered: volume.ordered,
+      hasConnected: (peer) => volume.hasConnected(peer),
       promotedTargets: volume.promotedTargets,
       isNewGenerationDue: volume.newGeneration?.isDue === true,
       isKilled: volume.kill === 'done',
