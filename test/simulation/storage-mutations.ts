@@ -135,7 +135,7 @@ export const storageMutations: readonly ScenarioMutation[] = [
     edits: [
       edit(
         'domain/drbd/plan/next-step.ts#blockedConnections',
-        "resource.connections.filter(({ peer }) => held.some((peers) => peers.has(peer)) || targetState(view, peer) === 'disconnected')",
+        'resource.connections.filter(({ peer }) => held.some((peers) => peers.has(peer)) || isKeptOut(peer))',
         '[]',
       ),
     ],
