@@ -229,7 +229,7 @@ export const mutations: readonly Mutation[] = [
       ),
     ],
     caughtBy: 'P1 single writer',
-    firstSeed: 30,
+    firstSeed: 25,
   },
   {
     name: 'the watchdog is petted before the pause is verified',
