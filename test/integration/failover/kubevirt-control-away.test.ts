@@ -70,12 +70,11 @@ describe('an outage of virt-controller and virt-api', () => {
   }) => {
     const touches = writes.filter(({ verb, path }) => verb === 'patch' && path.includes('/virtualmachineinstances/'))
     const failed = touches.filter(({ outcome }) => outcome !== 'ok')
-    // No instance is written before a dry run said that it can be.
     expect(failed.length).toBeGreaterThan(0)
-    expect(failed.every(({ isDryRun }) => isDryRun)).toBe(true)
-    const written = touches.findIndex(isTouch)
-    expect(written).toBeGreaterThan(0)
-    expect(touches.slice(0, written).some(({ isDryRun, outcome }) => isDryRun && outcome === 'ok')).toBe(true)
+    expect(touches.some(isTouch)).toBe(true)
+    // A touch can still fail after its dry run, because virt-controller may delete the instance in between.
+    for (const [index, { path, isDryRun }] of touches.entries())
+      if (!isDryRun) expect(touches.slice(0, index).findLast((one) => one.path === path)).toMatchObject({ isDryRun: true, outcome: 'ok' })
     const touched = cluster.log
       .changes('virtualmachineinstances')
       .filter(({ object }) => object.metadata.annotations?.['roomfence.io/touched'] !== undefined)
