@@ -72,7 +72,10 @@ describe.skipIf(isClusterSkipped())('a control plane with one node in each room'
     // A write that is cancelled past HAProxy makes the old instance diverge. The rebuild must discard it.
     void loser.postgres.query('insert into given_up values (1)').catch(() => undefined)
     await until('a client gives up a write that waits', 20_000, async () => {
-      await loser.postgres.query("select pg_cancel_backend(pid) from pg_stat_activity where query like 'insert into given_up%'")
+      // Before its commit waits for the standby, a cancellation would roll the write back.
+      await loser.postgres.query(
+        "select pg_cancel_backend(pid) from pg_stat_activity where query like 'insert into given_up%' and wait_event = 'SyncRep'",
+      )
       return (await loser.postgres.query('select id from given_up')).length === 1
     })
     process.stdout.write(`\nthe link is cut: ${await untilWritable(writing['room-b'], cutAtMs, winner)}\n`)
