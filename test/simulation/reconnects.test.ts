@@ -1,7 +1,7 @@
 /** The order of reconnects beside a diskless writer. Each of these left a VM down or a replica behind on real DRBD. */
 import { expect, test } from 'vitest'
 import { copyAnew } from '../../src/testbed/sim/world/mesh-changes.ts'
-import { endTo, hasGap, type Mesh, type MeshSide, meshSideOn } from '../../src/testbed/sim/world/mesh.ts'
+import { endTo, hasGap, type Mesh, type MeshSide, meshSideOn, writeToMesh } from '../../src/testbed/sim/world/mesh.ts'
 import { Site, type SitePlan } from '../bench/site-life/site.ts'
 
 const VMS = 6
@@ -54,6 +54,20 @@ test('a writer resumes although it could first reach a replica that waits for a 
   site.apply({ kind: 'heal' })
   await site.wait(15_000)
   expect(site.harm([])).toMatchObject({ violations: [], down: 0, killed: 0 })
+})
+
+test('an Outdated replica that missed a write is suspect if a third replica makes it UpToDate before any reading', async () => {
+  const site = await siteOf({ volumes: [{ home: 'a2', replicas: ['a1', 'b1', 'b2'] }], fullCopyMs: 3_600_000 })
+  const [volume] = site.world.volumes as readonly [Mesh]
+  const a1 = meshSideOn(volume, indexOf(site, 'a1')) as MeshSide
+  a1.isLeftOutdated = true
+  writeToMesh(volume, indexOf(site, 'a2'), { passes: () => true, isLostFor: () => false, nowMs: site.world.timeline.nowMs })
+  // The handshake erases the marks.
+  for (const { ends } of volume.sides) for (const end of ends) end.marks = 0
+  Object.assign(a1, { disk: 'Outdated', isLeftOutdated: false })
+  expect(hasGap(a1)).toBe(true)
+  await site.wait(1_500)
+  expect([a1.disk, site.suspects]).toEqual(['UpToDate', ['vm0 on a1']])
 })
 
 test.each([

@@ -299,12 +299,17 @@ export function beginGeneration(mesh: Mesh, writer: MeshSide): void {
 function raise(mesh: Mesh, writer: MeshSide, replica: MeshSide, events: MeshEvents): void {
   const end = endTo(replica, writer.node)
   if (end) signalOn(mesh, replica, end, 'raisedOwnDisk')
-  for (const peer of linkedPeers(mesh, replica)) {
-    const back = peer === writer ? undefined : endTo(peer, replica.node)
-    if (back) signalOn(mesh, peer, back, 'peerDiskRose')
-  }
+  announceRise(mesh, replica, writer)
   replica.missesNextWrite ||=
     writer.isFrozen && mesh.sides.some((one) => one !== replica && one.disk === 'UpToDate') && events.isWriteMissed()
+}
+
+/** Seen on DRBD 9.3.3: whatever makes a disk UpToDate without a resync, its connected peers get an event that names only the disk. */
+function announceRise(mesh: Mesh, replica: MeshSide, connecting?: MeshSide): void {
+  for (const peer of linkedPeers(mesh, replica)) {
+    const back = peer === connecting ? undefined : endTo(peer, replica.node)
+    if (back) signalOn(mesh, peer, back, 'peerDiskRose')
+  }
 }
 
 /** Seen on DRBD 9.3.3: the target of a full copy that has lost its source becomes UpToDate as a diskless writer of its generation connects. */
@@ -437,6 +442,7 @@ function reviewDisk(mesh: Mesh, side: MeshSide, events: MeshEvents): void {
   const before = side.disk
   changeDisk(mesh, side, events)
   if (side.disk !== before) mesh.changes += 1
+  if (before === 'Outdated' && side.disk === 'UpToDate') announceRise(mesh, side)
 }
 
 /** A resync copies only what is marked, so a hidden gap survives all but a full one. It also copies the source's gap. */
