@@ -1,6 +1,7 @@
 /** Each row of the table in accusations.ts, as a1 sees it. */
 import { describe, expect, test } from 'vitest'
 import { AWAY, type End, repairReading, volumeWith, WRITER } from '../../../../test/support/repair-readings.ts'
+import type { StorageEntry } from '../../../consensus/wire/storage-report.ts'
 import type { Resource } from '../model.ts'
 import { type Accusations, accusedInFull, nextAccusations, nextKeepers } from './accusations.ts'
 
@@ -79,6 +80,14 @@ describe('a peer is accused', () => {
     const afterAbsence = (own: Parameters<typeof volumeWith>[1]) =>
       need(withB1({}, own, {}), { previous: withB1({ ...AWAY, outOfSyncKib: 4 }, own, {}) }, { awaitingResync: new Set(['b1']) })
     expect([afterAbsence({ role: 'Primary' }), afterAbsence({})]).toEqual(['full', undefined])
+  })
+
+  test('in full beside a third replica that is suspect', () => {
+    const afterAbsence = (a2: Partial<StorageEntry>) => {
+      const previous = withB1({ ...AWAY, outOfSyncKib: 4 }, {}, {})
+      return need(withB1({}, {}, {}), { previous, said: { a2 } }, { awaitingResync: new Set(['b1']) })
+    }
+    expect([afterAbsence({ repair: { suspicion: 'marks' } }), afterAbsence({})]).toEqual(['full', undefined])
   })
 
   test('in full if a reconnect erases the marks of a Primary that waited to send its bitmap', () => {

@@ -196,8 +196,11 @@ function sighting(
   // A resync target or a failed disk cannot have served the writer in place of the peer.
   const isIncomplete = [resource, previous].every((one) => one !== undefined && (hasDisk(one, 'Inconsistent') || hasDisk(one, 'Diskless')))
   const rise = isNew(signals?.peerDiskRose, reading) && hasWriterWithoutDisk(reading) && !isIncomplete ? signals.peerDiskRose : undefined
-  // A third replica may have resynced the peer unseen, and so may this one before the agent started. But no resync ends without the writer.
-  const isOnlySource = resource.role === 'Primary' || resource.connections.every((one) => one === connection || isDisklessPeer(one))
+  // A third replica may have resynced the peer unseen, and so may this one before the agent started. But no resync ends without the writer,
+  // and one from a suspect proves nothing.
+  const isSoundSource = (one: Connection): boolean =>
+    one !== connection && !isDisklessPeer(one) && reportOf(one.peer)?.ends[0]?.repair?.suspicion === undefined
+  const isOnlySource = resource.role === 'Primary' || !resource.connections.some(isSoundSource)
   const isLeftAlone =
     rise !== undefined ||
     (isOnlySource && previous !== undefined && (isConnectedUpToDate(connection) || hasLostMarks(connection, previous)))
