@@ -17,7 +17,7 @@ const facts: HoldFacts = {
   resource: cutOff(),
   shown: snapshotOf(cutOff()).shown[0],
   memory: memoryAt(1_000),
-  isVoter: () => true,
+  isUnfenced: () => true,
   lastFence: 3,
   reportOf: () => undefined,
   hasFirewall: false,
@@ -75,7 +75,7 @@ test.each<[string, Partial<StorageEntry>, readonly string[]]>([
   const ends = [storageEntry('a2', { isOwnUpToDate: false, isConnected: false, verdict, ...change })]
   const reportOf = (peer: string) => (peer === 'a1' ? { ends, receivedAtMs: 2_000 } : undefined)
   expect([...heldPeers({ ...facts, resource: cutOff({ disk: 'Outdated' }), reportOf })]).toEqual(held)
-  expect(heldPeers({ ...facts, resource: cutOff({ disk: 'Outdated' }), reportOf, isVoter: (node) => node !== 'a1' }).size).toBe(0)
+  expect(heldPeers({ ...facts, resource: cutOff({ disk: 'Outdated' }), reportOf, isUnfenced: (node) => node !== 'a1' }).size).toBe(0)
 })
 
 test.each<[string, Partial<HoldFacts>]>([
@@ -84,7 +84,7 @@ test.each<[string, Partial<HoldFacts>]>([
   ['the disk is Outdated', { resource: cutOff({ disk: 'Outdated' }) }],
   ['the time limit has passed', { nowMs: 1_000 + MAX_HOLD_MS }],
   ['any node has been fenced since', { lastFence: 4 }],
-  ['the peers are fenced', { isVoter: () => false }],
+  ['the peers are fenced', { isUnfenced: () => false }],
   ['the node has booted since', { memory: rebooted({ ...NEW_VOLUME, memory: memoryAt(1_000) }).memory }],
   ['the diskless node was not writing', { memory: remembered(['a1', 'a2'], { lostAtMs: 1_000 }) }],
   ['the volume has no freeze mode', { shown: snapshotOf(cutOff(), 'a1', 'a2').shown[0] }],
@@ -141,7 +141,7 @@ describe('one of three replicas that is still connected to a1', () => {
     ['a resync target is lost', { resource: ofThree({ a3: { ...AWAY, peerDiskState: 'Inconsistent' } }) }],
     ['a tie-breaker is connected', { resource: ofThree({ b2: { ...WRITER, peerRole: 'Secondary' } }) }],
     ['a1 is Primary', { resource: ofThree({ a1: { peerRole: 'Primary' } }) }],
-    ['a1 does not vote', { isVoter: (node) => node !== 'a1' }],
+    ['a1 does not vote', { isUnfenced: (node) => node !== 'a1' }],
     ['the writer has a disk', { resource: ofThree({ a2: AWAY }) }],
   ])('holds nothing if %s', (_, change) => {
     expect(keptOut({ ...heard(), ...change })).toEqual(['', ''])

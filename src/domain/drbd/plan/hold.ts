@@ -38,8 +38,8 @@ export interface HoldFacts {
   readonly shown: ShownResource | undefined
   /** It is saved, so a restarted agent continues the hold, and ends it. */
   readonly memory: ReplicaMemory | undefined
-  /** Whether a node votes. After a fence or a reboot, the replicas must meet first. */
-  readonly isVoter: (node: string) => boolean
+  /** Whether a node is a member that is not fenced, with or without a vote. After a fence or a reboot, the replicas must meet first. */
+  readonly isUnfenced: (node: string) => boolean
   /** The epoch of the latest fence of any node. */
   readonly lastFence: number
   readonly reportOf: (peer: string) => PeerReport | undefined
@@ -62,7 +62,7 @@ function heldSinceMs({ memory, firstReadAtMs, nowMs }: HoldTimes, peer: string):
 
 const NOBODY: ReadonlySet<string> = new Set()
 
-const mayHold = ({ shown, isVoter }: HoldFacts, one: Connection): boolean => isVoter(one.peer) && isFreezing(shown, one)
+const mayHold = ({ shown, isUnfenced }: HoldFacts, one: Connection): boolean => isUnfenced(one.peer) && isFreezing(shown, one)
 
 function lostWriters(facts: HoldFacts): readonly Connection[] {
   const { resource, memory, lastFence, nowMs } = facts
@@ -163,7 +163,7 @@ export function heldPeers(facts: HoldFacts): ReadonlySet<string> {
     const isCopied = (one: Connection): boolean => one.connectionState === 'Connected' && isComplete(one) && markedKib(one) === 0
     const hasSource = connections.some((one) => isResyncSource(one) || isCopied(one))
     // A writer that is frozen beside a complete replica, and lacks no other, waits for this one.
-    const lacked = endsOf(writer).filter((end) => !end.isConnected && facts.isVoter(end.peer))
+    const lacked = endsOf(writer).filter((end) => !end.isConnected && facts.isUnfenced(end.peer))
     const lacksOnlyThis = lacked.every(({ peer }) => connectionTo(resource, peer) === undefined)
     if (hasDisk(resource, 'Inconsistent') && !hasSource)
       return lacksOnlyThis && endsOf(writer).some((end) => end.isFrozen && end.isPeerUpToDate)

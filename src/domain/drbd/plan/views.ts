@@ -186,15 +186,16 @@ function isTooEarly(facts: PlanFacts, membership: Membership, resource: Resource
 /** @param rule of hold.ts */
 export function holdOf(facts: PlanFacts, membership: Membership, resource: Resource, rule = heldPeers): ReadonlySet<string> {
   const { state, saved, shown, hasFirewall, firstReadAtMs, nowMs } = facts
-  const isVoter = (node: string): boolean => isVoterIn(membership, node)
-  if (isAllConnected(resource) || !isVoter(state.self.node) || isKilling(state)) return NOBODY
+  const { members, fenced } = namesOf(membership)
+  const isUnfenced = (node: string): boolean => members.has(node) && !fenced.has(node)
+  if (isAllConnected(resource) || !isUnfenced(state.self.node) || isKilling(state)) return NOBODY
   const lastFence = Math.max(...membership.members.map((member) => member.lastFence))
   const reportOf = (peer: string) => timedReportOn(facts, membership, resource.name, peer)
   return rule({
     resource,
     shown,
     memory: saved.memory,
-    isVoter,
+    isUnfenced,
     lastFence,
     reportOf,
     hasFirewall,

@@ -96,7 +96,7 @@ export class VolumeReview {
       resource,
       shown,
       readAtMs,
-      epoch: now?.epoch,
+      epoch: state.epoch.own?.standing === 'fenced' ? state.epoch.own.lastFence - 1 : now?.epoch,
       unlocked,
       mayTrust: mayTrustReplica(state, volume.hasCaughtUp),
       ...(now ? peerStatements(peers.last, now, this.#self, name, nowMs) : NO_STATEMENTS),

@@ -48,7 +48,7 @@ export interface PeerMemory extends ConnectionIdentity {
   readonly lostAtMs: number | undefined
   /** The peer was diskless when it was last connected. */
   readonly isClient: boolean
-  /** Set if it was Primary then: the epoch of that moment. */
+  /** Set if it was Primary then: the epoch of that reading. */
   readonly primaryInEpoch?: number | undefined
   /** The peer last stated freeze mode towards this replica. Unlike its reports, this outlives a blackout. */
   readonly hasPeerFreezeMode?: boolean
@@ -85,6 +85,7 @@ export interface Reading {
   readonly resource: Resource
   readonly shown?: ShownResource | undefined
   readonly readAtMs: number
+  /** The present one, or on a fenced node the last one before its fence: a writer may continue without that node at any moment. */
   readonly epoch?: number | undefined
   /** False on a node that is fenced or has just returned. It may still see a connection that the peer has already cut. */
   readonly mayTrust: boolean

@@ -1,0 +1,52 @@
+/** Room b has returned from a fence, and its link fails again before its nodes vote. Each volume draws its own order of reconnects. */
+import { expect, test } from 'vitest'
+import { Site } from '../bench/site-life/site.ts'
+
+const CUT = { kind: 'cut', from: 'a', to: 'b', isOneWay: false } as const
+const STORAGE_PATH = 1
+
+/** The replicas are in sync again, and room b is still fenced. */
+async function returnedSite(): Promise<Site> {
+  const volumes = Array.from({ length: 24 }, () => ({ home: 'a2', replicas: ['a1', 'b1'] }))
+  const site = new Site({ nodesOfRooms: [2, 2], paths: 2, hasReconnectRaces: true, volumes })
+  await site.wait(10_000)
+  site.apply(CUT)
+  await site.wait(10_000)
+  site.apply({ kind: 'heal' })
+  await site.wait(20_000)
+  return site
+}
+
+/** The link returns just as DRBD notices the cut. */
+async function dropLink(site: Site): Promise<void> {
+  site.apply(CUT)
+  while (!site.world.volumes.some(({ sides }) => sides.some(({ isFrozen }) => isFrozen))) await site.wait(250)
+  site.apply({ kind: 'heal' })
+}
+
+async function unfence(site: Site): Promise<void> {
+  site.apply({ kind: 'unfence', target: 'b' })
+  await site.wait(500)
+}
+
+test.each(['fenced', 'observing'])('a short cut outdates no replica while the room is %s', async (standing) => {
+  const site = await returnedSite()
+  if (standing === 'observing') await unfence(site)
+  await dropLink(site)
+  expect(site.members.find(({ node }) => node === 'b1')?.standing).toBe(standing)
+  await site.wait(20_000)
+  expect([site.isResyncing, site.suspects]).toEqual([false, []])
+  expect(site.harm([])).toMatchObject({ violations: [], down: 0, copiedKib: 0 })
+})
+
+test('a replica that was lost before its un-fence does not wait for the writer, which has continued without it', async () => {
+  const site = await returnedSite()
+  site.apply({ ...CUT, path: STORAGE_PATH })
+  await site.wait(6_000)
+  await unfence(site)
+  site.apply({ kind: 'heal' })
+  await site.wait(15_000)
+  const connections = site.world.volumes.flatMap(({ sides }) => sides.flatMap(({ ends }) => ends.map(({ connection }) => connection)))
+  expect(new Set(connections)).toEqual(new Set(['Connected']))
+  expect(site.harm([])).toMatchObject({ violations: [], down: 0 })
+})
