@@ -82,12 +82,13 @@ describe('a peer is accused', () => {
     expect([afterAbsence({ role: 'Primary' }), afterAbsence({})]).toEqual(['full', undefined])
   })
 
-  test('in full beside a third replica that is suspect', () => {
-    const afterAbsence = (a2: Partial<StorageEntry>) => {
+  test('in full beside a third replica that is suspect, unless this one is suspect too', () => {
+    const suspect = { repair: { suspicion: 'marks' } } as const
+    const afterAbsence = (a2: Partial<StorageEntry>, isSuspect = false) => {
       const previous = withB1({ ...AWAY, outOfSyncKib: 4 }, {}, {})
-      return need(withB1({}, {}, {}), { previous, said: { a2 } }, { awaitingResync: new Set(['b1']) })
+      return need(withB1({}, {}, {}), { previous, said: { a2 }, isSuspect }, { awaitingResync: new Set(['b1']) })
     }
-    expect([afterAbsence({ repair: { suspicion: 'marks' } }), afterAbsence({})]).toEqual(['full', undefined])
+    expect([afterAbsence(suspect), afterAbsence({}), afterAbsence(suspect, true)]).toEqual(['full', undefined, undefined])
   })
 
   test('in full if a reconnect erases the marks of a Primary that waited to send its bitmap', () => {
