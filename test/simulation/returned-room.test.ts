@@ -26,7 +26,7 @@ async function dropLink(site: Site): Promise<void> {
 
 async function unfence(site: Site): Promise<void> {
   site.apply({ kind: 'unfence', target: 'b' })
-  await site.wait(500)
+  await site.wait(1_500)
 }
 
 test.each(['fenced', 'observing'])('a short cut outdates no replica while the room is %s', async (standing) => {
@@ -39,11 +39,16 @@ test.each(['fenced', 'observing'])('a short cut outdates no replica while the ro
   expect(site.harm([])).toMatchObject({ violations: [], down: 0, copiedKib: 0 })
 })
 
-test('a replica that was lost before its un-fence does not wait for the writer, which has continued without it', async () => {
+test.each([
+  ['has seen that', 0],
+  ['has only an older reading', 6_000],
+])('a replica that was lost before its un-fence does not wait for the writer, if its agent %s', async (_, hangMs) => {
   const site = await returnedSite()
+  if (hangMs > 0) site.apply({ kind: 'storage', how: 'hang', target: 'b1', forMs: hangMs })
   site.apply({ ...CUT, path: STORAGE_PATH })
-  await site.wait(6_000)
+  await site.wait(5_000)
   await unfence(site)
+  await site.wait(2_500)
   site.apply({ kind: 'heal' })
   await site.wait(15_000)
   const connections = site.world.volumes.flatMap(({ sides }) => sides.flatMap(({ ends }) => ends.map(({ connection }) => connection)))

@@ -60,14 +60,22 @@ const NOBODY: ReadonlySet<string> = new Set()
 
 export class VolumeReview {
   /** When the present membership was learned. */
-  learnedAtMs: number
+  #learnedAtMs: number
+  /** When this process last learned of an epoch while this node was fenced, which may be that of its un-fence. */
+  #fencedUntilMs = -Infinity
   readonly #options: VolumeReviewOptions
   readonly #self: NodeId
 
   constructor(options: VolumeReviewOptions) {
     this.#options = options
     this.#self = options.state().self.node
-    this.learnedAtMs = options.nowMs()
+    this.#learnedAtMs = options.nowMs()
+  }
+
+  /** @param before the membership that a new one has just replaced */
+  onLearned(before: Membership | undefined): void {
+    this.#learnedAtMs = this.#options.nowMs()
+    if (before && memberOf(before, this.#self)?.standing === 'fenced') this.#fencedUntilMs = this.#learnedAtMs
   }
 
   /** Records whether a Primary waits for a replica, and whether its pods must be paused or killed. It needs the memory from before the reading. */
@@ -92,16 +100,17 @@ export class VolumeReview {
     volume.steadySinceMs = steadyAfter(volume.steadySinceMs, resource, shown, unlocked, readAtMs)
     volume.heldWrite = nextHeldWrite(volume.heldWrite, resource, readAtMs)
     volume.promotedTargets = volume.promotedTargets.filter((peer) => resyncTargets(resource).includes(peer))
+    const { own } = state.epoch
     const memory = remember(before, {
       resource,
       shown,
       readAtMs,
-      epoch: state.epoch.own?.standing === 'fenced' ? state.epoch.own.lastFence - 1 : now?.epoch,
+      epoch: own && (own.standing === 'fenced' || readAtMs < this.#fencedUntilMs) ? own.lastFence - 1 : now?.epoch,
       unlocked,
       mayTrust: mayTrustReplica(state, volume.hasCaughtUp),
       ...(now ? peerStatements(peers.last, now, this.#self, name, nowMs) : NO_STATEMENTS),
       isCurrent: now && isStillCurrent(verdict, now, this.#self),
-      isNeverFenced: state.epoch.own?.lastFence === 0,
+      isNeverFenced: own?.lastFence === 0,
     })
     const isUnfenced = (peer: string): boolean => !state.epoch.fences.has(peer as NodeId)
     // A peer may connect just before it is disconnected, and must then keep its mark.
@@ -254,7 +263,7 @@ export class VolumeReview {
       dueBitmapUuid: () => takeTurnToReconnect(volume, volumes.up, nowMs()),
       acked: volumes.acked,
       reports: peers.all,
-      learnedAtMs: this.learnedAtMs,
+      learnedAtMs: this.#learnedAtMs,
       firstReports: peers.firstReports,
       firstReadAtMs: volumes.firstReadAtMs,
       staleReads,

@@ -85,7 +85,7 @@ export interface Reading {
   readonly resource: Resource
   readonly shown?: ShownResource | undefined
   readonly readAtMs: number
-  /** The present one, or on a fenced node the last one before its fence: a writer may continue without that node at any moment. */
+  /** The present one, or the last one before this node's fence if the reading is from that fence: the writer may have continued alone. */
   readonly epoch?: number | undefined
   /** False on a node that is fenced or has just returned. It may still see a connection that the peer has already cut. */
   readonly mayTrust: boolean
