@@ -91,6 +91,14 @@ describe('a peer is accused', () => {
     expect([afterAbsence(suspect), afterAbsence({}), afterAbsence(suspect, true)]).toEqual(['full', undefined, undefined])
   })
 
+  test('but not on that ground by a replica that is behind, or was just resynced', () => {
+    const afterAbsence = (resource: Resource) => {
+      const change = { previous: withB1({ ...AWAY, outOfSyncKib: 4 }, {}, {}), said: { a2: { repair: { suspicion: 'marks' } } } } as const
+      return need(resource, change, { awaitingResync: new Set(['b1']) })
+    }
+    expect([withB1({}, { disk: 'Outdated' }, {}), { ...withB1({}, {}, {}), resyncs: 1 }].map(afterAbsence)).toEqual([undefined, undefined])
+  })
+
   test('in full if a reconnect erases the marks of a Primary that waited to send its bitmap', () => {
     const own = { role: 'Primary' } as const
     const stuck = volumeWith({ b1: { replicationState: 'WFBitMapS', peerDiskState: 'Consistent', outOfSyncKib: 4 } }, own)

@@ -197,8 +197,9 @@ function sighting(
   const isIncomplete = [resource, previous].every((one) => one !== undefined && (hasDisk(one, 'Inconsistent') || hasDisk(one, 'Diskless')))
   const rise = isNew(signals?.peerDiskRose, reading) && hasWriterWithoutDisk(reading) && !isIncomplete ? signals.peerDiskRose : undefined
   // A third replica may have resynced the peer unseen, and so may this one before the agent started. But no resync ends without the writer,
-  // and one from a suspect proves nothing. If this replica is suspect too, an accusation on that ground would leave no source.
-  const isUseless = ({ peer }: Connection): boolean => !reading.isSuspect && reportOf(peer)?.ends[0]?.repair?.suspicion !== undefined
+  // and one from a suspect proves nothing. But this replica must remain as a source, and its own resync may have just made it suspect.
+  const isSound = !reading.isSuspect && resource.resyncs === previous?.resyncs && hasDisk(resource, 'UpToDate')
+  const isUseless = (one: Connection): boolean => isSound && reportOf(one.peer)?.ends[0]?.repair?.suspicion !== undefined
   const isOnlySource =
     resource.role === 'Primary' || resource.connections.every((one) => one === connection || isDisklessPeer(one) || isUseless(one))
   const isLeftAlone =
