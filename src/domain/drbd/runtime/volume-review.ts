@@ -60,8 +60,8 @@ const NOBODY: ReadonlySet<string> = new Set()
 
 export class VolumeReview {
   /** When the present membership was learned. */
-  #learnedAtMs: number
-  /** When this process last learned of an epoch while this node was fenced, which may be that of its un-fence. */
+  learnedAtMs: number
+  /** Earlier readings may show this node during its fence. */
   #fencedUntilMs = -Infinity
   readonly #options: VolumeReviewOptions
   readonly #self: NodeId
@@ -69,13 +69,7 @@ export class VolumeReview {
   constructor(options: VolumeReviewOptions) {
     this.#options = options
     this.#self = options.state().self.node
-    this.#learnedAtMs = options.nowMs()
-  }
-
-  /** @param before the membership that a new one has just replaced */
-  onLearned(before: Membership | undefined): void {
-    this.#learnedAtMs = this.#options.nowMs()
-    if (before && memberOf(before, this.#self)?.standing === 'fenced') this.#fencedUntilMs = this.#learnedAtMs
+    this.learnedAtMs = options.nowMs()
   }
 
   /** Records whether a Primary waits for a replica, and whether its pods must be paused or killed. It needs the memory from before the reading. */
@@ -101,11 +95,12 @@ export class VolumeReview {
     volume.heldWrite = nextHeldWrite(volume.heldWrite, resource, readAtMs)
     volume.promotedTargets = volume.promotedTargets.filter((peer) => resyncTargets(resource).includes(peer))
     const { own } = state.epoch
+    this.#fencedUntilMs = own?.standing === 'fenced' ? Infinity : Math.min(this.#fencedUntilMs, nowMs)
     const memory = remember(before, {
       resource,
       shown,
       readAtMs,
-      epoch: own && (own.standing === 'fenced' || readAtMs < this.#fencedUntilMs) ? own.lastFence - 1 : now?.epoch,
+      epoch: own && readAtMs < this.#fencedUntilMs ? own.lastFence - 1 : now?.epoch,
       unlocked,
       mayTrust: mayTrustReplica(state, volume.hasCaughtUp),
       ...(now ? peerStatements(peers.last, now, this.#self, name, nowMs) : NO_STATEMENTS),
@@ -263,7 +258,7 @@ export class VolumeReview {
       dueBitmapUuid: () => takeTurnToReconnect(volume, volumes.up, nowMs()),
       acked: volumes.acked,
       reports: peers.all,
-      learnedAtMs: this.#learnedAtMs,
+      learnedAtMs: this.learnedAtMs,
       firstReports: peers.firstReports,
       firstReadAtMs: volumes.firstReadAtMs,
       staleReads,
