@@ -141,7 +141,7 @@ describe('one of three replicas that is still connected to a1', () => {
     ['a resync target is lost', { resource: ofThree({ a3: { ...AWAY, peerDiskState: 'Inconsistent' } }) }],
     ['a tie-breaker is connected', { resource: ofThree({ b2: { ...WRITER, peerRole: 'Secondary' } }) }],
     ['a1 is Primary', { resource: ofThree({ a1: { peerRole: 'Primary' } }) }],
-    ['a1 does not vote', { isUnfenced: (node) => node !== 'a1' }],
+    ['a1 is fenced', { isUnfenced: (node) => node !== 'a1' }],
     ['the writer has a disk', { resource: ofThree({ a2: AWAY }) }],
   ])('holds nothing if %s', (_, change) => {
     expect(keptOut({ ...heard(), ...change })).toEqual(['', ''])
