@@ -130,10 +130,4 @@ export const regressionMutations: readonly DirectedMutation[] = [
         isLeftUnrepaired: true,
       }),
   },
-  {
-    name: 'a failover waits out its back-off although the API server is back',
-    edits: [edit('app/agent/fences/failovers.ts#Failovers.onApiReturned', 'failover.endBackoff()', 'void failover')],
-    caughtBy: 'P7 no stall',
-    ...replayed('hostile 30000002'),
-  },
 ]

@@ -5,6 +5,7 @@ import { contactOf } from '../../src/consensus/protocol/contact.ts'
 import type { Membership } from '../../src/consensus/protocol/membership.ts'
 import { returnPolicy } from '../../src/consensus/protocol/rejoin.ts'
 import type { State } from '../../src/consensus/protocol/state.ts'
+import { type Clock, realClock } from '../../src/lib/time/clock.ts'
 import { testEnv } from './env.ts'
 import { type FailoverBed, testConfig } from './failover-bed.ts'
 import { agent, lifeOf, names } from './protocol-states.ts'
@@ -14,7 +15,7 @@ export function createCoordinator(
   { client }: FailoverBed,
   membership: Membership,
   configuration: object = {},
-  ports: Partial<CoordinatorPorts> = {},
+  { sleep = realClock.sleep, ...ports }: Partial<CoordinatorPorts & Pick<Clock, 'sleep'>> = {},
 ): { readonly state: State; readonly coordinator: Coordinator; readonly stop: () => void } {
   const { state } = agent('a1', { durable: { membership } })
   Object.assign(state.process, { isApiReachable: true })
@@ -22,7 +23,7 @@ export function createCoordinator(
   for (const node of names) Object.assign(contactOf(state, node), { heardAtMs: Infinity, incarnation: lifeOf(node) })
   const stopping = new AbortController()
   const failover = { ...testConfig, events: false }
-  const env = testEnv({ configuration: { failover, ...configuration }, client, state: () => state, signal: stopping.signal })
+  const env = testEnv({ configuration: { failover, ...configuration }, client, sleep, state: () => state, signal: stopping.signal })
   const coordinator = new Coordinator(env, {
     plugins,
     returnPolicy: returnPolicy({ nodes: 'manual', rooms: 'manual' }, undefined),

@@ -5,6 +5,8 @@ import { createFailoverBed, eventually, type FailoverBed } from '../../../../tes
 import { fencing, first, unfencing } from '../../../../test/support/protocol-states.ts'
 import type { Membership } from '../../../consensus/protocol/membership.ts'
 import type { State } from '../../../consensus/protocol/state.ts'
+import { FIRST_BACKOFF_MS } from '../../../domain/failover/executor/failover.ts'
+import { realClock } from '../../../lib/time/clock.ts'
 import { createVm } from '../../../testbed/stand-ins/cluster/fixtures.ts'
 import type { Coordinator } from './coordinator.ts'
 
@@ -29,8 +31,8 @@ const podsOn = (node: string): readonly string[] =>
     .filter(({ spec }) => (spec as { nodeName?: string }).nodeName === node)
     .map(({ metadata }) => metadata.name)
 
-function startCoordinator(membership = fencing(first, 'b1', 'b2'), isReviewed = true): State {
-  const made = createCoordinator(bed, membership)
+function startCoordinator(membership = fencing(first, 'b1', 'b2'), isReviewed = true, sleep = realClock.sleep): State {
+  const made = createCoordinator(bed, membership, {}, { sleep })
   coordinator = made.coordinator
   stop = made.stop
   if (isReviewed)
@@ -192,6 +194,21 @@ test('the taints of an ended fence are removed, and those of an unknown fence ar
   await eventually('it was looked for', () => lists >= 1)
   await new Promise((resolve) => setTimeout(resolve, 300))
   expect(isFenced('b1')).toBe(true)
+})
+
+test('a failover ends its back-off when the API server returns', async () => {
+  bed = await createFailoverBed()
+  bed.server.faults.set({ answer: { status: 500 }, appliesTo: ({ method, path }) => method === 'POST' && path.endsWith('/fences') })
+  let isBackingOff = false
+  // The first back-off outlasts the test, unless it is ended.
+  const state = startCoordinator(undefined, true, (ms, signal) => {
+    if (isBackingOff || ms !== FIRST_BACKOFF_MS) return realClock.sleep(ms, signal)
+    isBackingOff = true
+    return realClock.sleep(3_600_000, signal)
+  })
+  await eventually('the failover backs off', () => isBackingOff)
+  await apiWasAway(state, () => bed.server.faults.set())
+  await completed()
 })
 
 test('a finished fence is executed again after an outage of the API server', async () => {

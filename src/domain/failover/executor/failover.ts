@@ -48,7 +48,7 @@ export interface FailoverInput
 
 const RETRY_AFTER_MS = 1_000
 const LEASES_EVERY_MS = 5_000
-const FIRST_BACKOFF_MS = 250
+export const FIRST_BACKOFF_MS = 250
 const MAX_BACKOFF_MS = 10_000
 
 /** Starts when it is constructed. */
