@@ -1,4 +1,5 @@
 /** Link faults: cuts, degradation, filters, flapping and healing. */
+import { recordReach } from '../observer/history.ts'
 import type { FaultOf } from '../schedule/schedule.ts'
 import { freshLink } from '../world/network.ts'
 import type { SimNode, World } from '../world/world.ts'
@@ -9,6 +10,7 @@ export function changeLinks(world: World, fault: FaultOf<'cut' | 'degrade' | 'fi
   const { network } = world
   switch (fault.kind) {
     case 'cut':
+      recordReach(world)
       return eachPair(world, fault.from, fault.to, at, fault.isOneWay, (from, to) => network.change(from, to, fault.path, { isCut: true }))
     case 'degrade': {
       const { loss, delayMs, jitterMs, duplicate } = fault
@@ -34,6 +36,7 @@ export function changeLinks(world: World, fault: FaultOf<'cut' | 'degrade' | 'fi
 function flap(world: World, from: string, to: string, at: SimNode | undefined, everyMs: number, left: number): void {
   if (left <= 0 || world.isRepaired) return
   const isCut = left % 2 === 0
+  if (isCut) recordReach(world)
   eachPair(world, from, to, at, false, (a, b) => world.network.change(a, b, undefined, { isCut }))
   world.timeline.in(everyMs, () => flap(world, from, to, at, everyMs, left - 1))
 }

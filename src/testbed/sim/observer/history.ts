@@ -45,6 +45,13 @@ export function recordHistory(world: World): void {
   }
 }
 
+/** A link can be up between two samples, so this also precedes each cut. */
+export function recordReach(world: World): void {
+  for (const node of world.nodes)
+    for (const [other, peer] of historyOf(world, node).peers.entries())
+      if (peer && mayReach(world, other, node.index)) peer.reachedAtMs = world.timeline.nowMs
+}
+
 /** Whether cut links alone keep this node from a majority. */
 function isCutOff(world: World, node: SimNode): boolean {
   const membership = node.state?.durable.membership

@@ -159,10 +159,10 @@ export function rebootMesh(mesh: Mesh, node: number): boolean {
     const peer = meshSideOn(mesh, end.peer)
     // A crashed writer resyncs its activity log at the next connection.
     if (end.isSkipped && peer) peer.claim = generationAt(peer.claim, peer.head?.depth ?? 0)
-    // The model has one gap for each replica, so it loses marks only where no other replica has them.
-    const isLastMark = mesh.sides.every((one) => one === side || (endTo(one, end.peer)?.marks ?? 0) === 0)
-    if (end.hasUnsavedMarks === true && isLastMark && peer) peer.isGapUnmarked = true
-    end.hasUnsavedMarks = false
+    // The model has one gap for each replica, so it loses marks only where no other replica keeps them.
+    const keepsMarks = (one: MeshSide, other = endTo(one, end.peer)): boolean =>
+      one !== side && other !== undefined && other.marks > 0 && (one.isUp || other.hasUnsavedMarks !== true)
+    if (end.hasUnsavedMarks === true && peer && !mesh.sides.some((one) => keepsMarks(one))) peer.isGapUnmarked = true
     end.isSkipped = false
     end.isBlocked = false
     end.isPaused = false
