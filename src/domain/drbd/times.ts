@@ -59,6 +59,8 @@ export const MAX_CONNECT_RETRY_MS = 60_000
 export const REFUSED_AFTER_MS = 30_000
 /** How long after one failed connection the others to that node may follow. More than `ping-int 1` and its timeout; a reconnect can wait this long. */
 export const CUT_SPREAD_MS = 2_000
+/** How long after a loss DRBD may still thaw a writer that had just resumed. More than the 50 ms that this took; a thaw meanwhile can read a suspect. */
+export const MAX_SECOND_THAW_MS = 500
 /** Time for the firewall to take effect, and for a handshake from before that to show. Below `detectMs`, so a failover finds the peer disconnected. */
 export const HOLD_SETTLE_MS = 2_000
 /** How long two connected replicas keep their writer out. More than a short cut and a report; a writer without an agent stays frozen this long. */

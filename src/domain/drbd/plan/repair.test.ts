@@ -25,6 +25,7 @@ const viewOf = (self: string, resource: Resource, change: Partial<RepairView>): 
   lastCopy: undefined,
   awaitsWriter: false,
   isJustBack: () => false,
+  mayThawAgain: false,
   unread: new Set(),
   paused: new Set(),
   late: new Set(),
@@ -188,6 +189,12 @@ describe('the diskless writer', () => {
   test('stops reading a suspect replica while it waits for another, because DRBD resumes it without the agent', () => {
     const frozen = writer(AWAY, true)
     expect([reads(frozen, { mirrors: ['a1'] }), reads(frozen, { mirrors: ['b1'] })]).toEqual(['reads-off', undefined])
+  })
+
+  test('keeps reading its last replica just after a loss, because DRBD may thaw it again', () => {
+    const justLost = { mirrors: ['a1'], mayThawAgain: true }
+    const bothAway = volumeWith({ a1: AWAY, b1: AWAY }, { role: 'Primary', disk: 'Diskless', isFrozen: true })
+    expect([reads(writer(AWAY, true), justLost), reads(bothAway, justLost)]).toEqual([undefined, 'reads-off'])
   })
 
   test.each<[string, Partial<StorageEntry>, string | undefined]>([

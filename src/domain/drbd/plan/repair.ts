@@ -44,6 +44,8 @@ export interface RepairView {
   readonly awaitsWriter: boolean
   /** The peer connected a moment ago, so its other connections may follow. */
   readonly isJustBack: (peer: string) => boolean
+  /** A peer was lost a moment ago. If the writer had just resumed, DRBD may thaw it again. */
+  readonly mayThawAgain: boolean
   /** Peers from which this agent has turned reads off. */
   readonly unread: ReadonlySet<string>
   /** Peers with which this agent has paused resyncs. */
@@ -214,7 +216,8 @@ export function planReads(view: RepairView, isAboutToThaw: boolean): Run | undef
   for (const connection of resource.connections) {
     const { peer, peerNodeId } = connection
     const target = { resource: resource.name, peer, peerNodeId }
-    const isOffWhileFrozen = unread.has(peer) || (view.mirrors !== undefined && canStopReads(shown, connection))
+    const mayBeNeeded = view.mayThawAgain && isConnectedUpToDate(connection)
+    const isOffWhileFrozen = unread.has(peer) || (view.mirrors !== undefined && canStopReads(shown, connection) && !mayBeNeeded)
     const isWorse = unread.has(peer) && suspects.get(peer) === 'full' && readsUnmarkedSuspect(view)
     const isUnwanted = isSuspectPeer(view, peer) && (mayStop || isWorse || (isOffWhileFrozen && mayStayOff))
     // LINSTOR's adjust turns reads on again.

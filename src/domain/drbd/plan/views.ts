@@ -53,7 +53,14 @@ import {
 } from '../volume/saved-verdicts.ts'
 import type { SavedVolume } from '../volume/saved-volume.ts'
 import type { KeptReplicas } from '../volume/state-file.ts'
-import { DEFAULT_PING, MAX_GENERATION_WAIT_MS, MAX_REPLICA_WAIT_MS, NEW_EPOCH_GRACE_MS, STALE_READS_MARGIN_MS } from '../times.ts'
+import {
+  DEFAULT_PING,
+  MAX_GENERATION_WAIT_MS,
+  MAX_REPLICA_WAIT_MS,
+  MAX_SECOND_THAW_MS,
+  NEW_EPOCH_GRACE_MS,
+  STALE_READS_MARGIN_MS,
+} from '../times.ts'
 
 /** Everything that the plan of one volume depends on, besides its reading. */
 export interface PlanFacts {
@@ -248,6 +255,10 @@ export function repairView(facts: PlanFacts, membership: Membership, resource: R
     wasJustSuspect,
     awaitsWriter,
     isJustBack: (peer) => facts.nowMs - (saved.memory?.get(peer)?.connectedAtMs ?? -Infinity) < MAX_REPLICA_WAIT_MS,
+    mayThawAgain: resource.connections.some(
+      ({ peer, connectionState }) =>
+        connectionState !== 'Connected' && facts.nowMs - lostAtMsOf(saved.memory, peer, facts.nowMs) < MAX_SECOND_THAW_MS,
+    ),
     unread: saved.unread ?? NOBODY,
     paused: saved.paused ?? NOBODY,
     mirrors: saved.mirrors?.peers,
