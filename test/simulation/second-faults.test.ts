@@ -39,6 +39,22 @@ test.each([
   expect(site.harm([])).toMatchObject({ violations: [], down: 0 })
 })
 
+test.each<[string, readonly string[], boolean]>([
+  ['without freeze mode', ['a1', 'b1'], false],
+  ['with three replicas', ['a1', 'a3', 'b1'], true],
+])('%s, a replica is repaired if a power loss has erased the marks of its sources', async (_, replicas, isFreezeMode) => {
+  const site = await siteWith([{ home: 'a2', replicas }], { nodesOfRooms: [3, 2], isFreezeMode })
+  await power(site, 'power-off', 'b1', isFreezeMode ? 30_000 : 3_000)
+  await power(site, 'power-off', 'a2', 3_000)
+  await power(site, 'power-off', 'a', 1_000)
+  await power(site, 'power-on', 'a', 30_000)
+  await power(site, 'power-on', 'b1', 10_000)
+  for (const target of ['a', 'b']) site.apply({ kind: 'unfence', target, isChecked: true })
+  await site.wait(120_000)
+  expect([gapsOf(site), site.suspects, site.world.counts.get('drbd copy-all')]).toEqual([[], [], 1])
+  expect(site.harm([])).toMatchObject({ violations: [], down: 0 })
+})
+
 /** The writer on a2 stays in the old data generation. */
 async function resumeWithoutB1(site: Site): Promise<void> {
   await power(site, 'power-off', 'b1', 3_000)

@@ -4,7 +4,7 @@
  *   this node is            it keeps out          because otherwise
  *   a complete replica      the other replicas    DRBD outdates it, and raises it as the writer connects, whose first write can then miss it
  *   one beside another      a diskless writer     the same, for the one that the writer reaches second; they disconnect when it is back
- *   the last replica        a diskless writer     a power loss erases the marks of its last writes; one disconnect saves them
+ *   one with unsaved marks  a diskless writer     a power loss erases the marks of its last writes; one disconnect saves them
  *   an incomplete replica   a diskless writer     the writer starts a data generation that no complete replica has, and refuses all of them
  *   one without a source    a running writer      DRBD calls its half-finished copy UpToDate
  *   an Outdated replica     a diskless writer     as for an incomplete one, if another replica is complete

@@ -2,14 +2,7 @@
 import { type Connection, isConnectedTo, isSameData, isDisklessPeer } from '../model.ts'
 import { isCurrentReplica } from '../../../consensus/wire/storage-report.ts'
 import { SUSPICION_SETTLE_MS } from '../times.ts'
-import {
-  type AccusationReading,
-  accusedInFull,
-  nextAccusations,
-  nextKeepers,
-  nextUnsavedMarks,
-  suspectPeers,
-} from '../volume/accusations.ts'
+import { type AccusationReading, accusedInFull, nextAccusations, nextKeepers, suspectPeers } from '../volume/accusations.ts'
 import { nextBitmapUuids } from '../volume/bitmap-uuids.ts'
 import { isWriting, nextMirrors } from '../volume/old-generation.ts'
 import { nextProgress } from '../volume/resync-progress.ts'
@@ -17,6 +10,7 @@ import type { SavedVolume } from '../volume/saved-volume.ts'
 import { nextDiffering, nextStalls } from '../volume/stalls.ts'
 import { repairAsJson } from '../volume/state-file-repair.ts'
 import { accusationIn, endTo, FULL, isNew, nextSuspicion } from '../volume/suspicion.ts'
+import { nextLostMarks, nextUnsavedMarks } from '../volume/unsaved-marks.ts'
 import type { UpVolume } from './volume.ts'
 import type { Volumes } from './volumes.ts'
 
@@ -71,7 +65,8 @@ export function reviewRepair(volume: UpVolume, volumes: Volumes, facts: RepairFa
   }
   const { mirrors, leftOut } = nextMirrors(saved.mirrors, reading, lastWriting)
   const { keepers, forgotten } = nextKeepers(saved.keepers, reading)
-  const unaccused = [...leftOut, ...forgotten].filter((peer) => !known?.has(peer))
+  const { lostMarks, lacking } = nextLostMarks(saved.lostMarks, reading)
+  const unaccused = [...leftOut, ...forgotten, ...lacking].filter((peer) => !known?.has(peer))
   const { givesWayTo = [], ...accusations } = nextAccusations({ ...saved, accused: accusedInFull(known, unaccused, nowMs) }, reading)
   const suspects = suspectPeers(resource, accusations.accused, (peer) => reportOf(peer)?.ends)
   const source = resource.connections.find(({ peer }) => !suspects.has(peer) && reportOf(peer)?.ends.some(isCurrentReplica))
@@ -83,7 +78,8 @@ export function reviewRepair(volume: UpVolume, volumes: Volumes, facts: RepairFa
   const stalls = nextStalls(volume.stalls, reading, resync)
   const change = {
     ...accusations,
-    unsavedMarks: nextUnsavedMarks(saved.unsavedMarks, reading),
+    unsavedMarks: nextUnsavedMarks(saved.unsavedMarks, reading, volume.shown),
+    lostMarks,
     keepers,
     mirrors,
     suspicion,

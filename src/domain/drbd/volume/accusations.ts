@@ -6,7 +6,7 @@
  *   a replica   DRBD marked a write for the peer, although both were connected and UpToDate          marks
  *   a replica   DRBD sends no writes to the peer, which is connected and Outdated or Consistent      marks
  *   a replica   the peer missed writes while away or Outdated, and is UpToDate without a resync      a full copy
- *   a replica   its node rebooted before DRBD had saved the marks of a lost writer's last writes     a full copy
+ *   a replica   a reboot erased its marks of a lost writer's last writes (unsaved-marks.ts)          a full copy
  *   a replica   a diskless node accuses the peer; that node may give up the volume at any time       a full copy
  *   a replica   DRBD resynced the peer from this replica, which is suspect                           a full copy
  *   a replica   an operator chose this replica although it was suspect, or differed                  a full copy
@@ -20,7 +20,6 @@ import {
   type Connection,
   connectionTo,
   hasDisk,
-  isConnectedTo,
   isConnectedUpToDate,
   isDiskless,
   isDisklessPeer,
@@ -124,7 +123,7 @@ export function nextAccusations(
   }
 }
 
-const unlessEmpty = <T extends { readonly size: number }>(items: T): T | undefined => (items.size > 0 ? items : undefined)
+export const unlessEmpty = <T extends { readonly size: number }>(items: T): T | undefined => (items.size > 0 ? items : undefined)
 
 /**
  * An accusation ends once the peer's agent has saved the suspicion, which would then be lost with that state directory. So the other
@@ -162,26 +161,6 @@ const isRelayed = (peer: string, { resource, reportOf }: RepairReading): boolean
  */
 export function lastingAccusations(accused: Accusations['accused']): Accusations['accused'] {
   return unlessEmpty(new Map([...(accused ?? [])].filter(([, one]) => one.isRelayed !== true)))
-}
-
-/**
- * The fenced replicas for which DRBD 9.3.3 has marks only in memory. When it loses a writer, it saves the bitmap first, and marks the last
- * writes afterwards. The hold's disconnect saves those (../plan/hold.ts), and the activity log covers them once there is a writer again.
- * After a power loss before that, the resync would leave those writes out, so the state file opens with these peers accused.
- */
-export function nextUnsavedMarks(before: ReadonlySet<string> | undefined, reading: RepairReading): ReadonlySet<string> | undefined {
-  const { resource, previous, isTakenOver } = reading
-  const isAway = (peer: string): boolean => !isConnectedTo(resource, peer)
-  const hasLostWriter = previous?.connections.some((one) => isWriterWithoutDisk(one) && isAway(one.peer)) === true
-  if (!before && !hasLostWriter) return undefined
-  if (resource.role === 'Primary' || resource.connections.some(({ peerRole }) => peerRole === 'Primary')) return undefined
-  const replicas = (previous?.connections ?? []).filter(
-    (one) => !isDisklessPeer(one) && !hasDisk(one, 'Diskless') && !isIncompletePeer(one),
-  )
-  // Another complete replica could resync them, and the accusation would then meet the newest data.
-  const isOnlySource = replicas.every(({ peer, connectionState }) => connectionState !== 'Connected' && isTakenOver(peer))
-  const peers = [...(before ?? (isOnlySource ? replicas.map(({ peer }) => peer) : []))].filter(isAway)
-  return unlessEmpty(new Set(peers))
 }
 
 function sighting(

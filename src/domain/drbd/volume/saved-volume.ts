@@ -10,6 +10,7 @@ import { type Accusations, accusedInFull, lastingAccusations } from './accusatio
 import type { Mirrors } from './old-generation.ts'
 import type { StaleMarks } from './stale-marks.ts'
 import type { Suspicion } from './suspicion.ts'
+import type { UnsavedMarks } from './unsaved-marks.ts'
 import { hasJustLostPeer } from './verdict.ts'
 
 /** An operator's approval to use a replica as it is, valid for these fences. */
@@ -26,7 +27,7 @@ export type SavedVerdict =
   | { readonly kind: 'current'; readonly epoch: number; readonly bases: ReadonlyMap<string, Basis> }
   | { readonly kind: 'unknown' | 'behind'; readonly bases: ReadonlyMap<string, Basis> }
 
-export interface SavedVolume extends Accusations {
+export interface SavedVolume extends Accusations, UnsavedMarks {
   /** Undefined if the volume has never been read, or was deleted. */
   readonly memory?: ReplicaMemory | undefined
   readonly verdict?: SavedVerdict | undefined
@@ -54,8 +55,6 @@ export interface SavedVolume extends Accusations {
   /** See `nextDiffering`. */
   readonly differing?: ReadonlySet<string> | undefined
   readonly staleMarks?: StaleMarks | undefined
-  /** See `nextUnsavedMarks`. */
-  readonly unsavedMarks?: ReadonlySet<string> | undefined
   /** Set while it is a diskless Primary. */
   readonly mirrors?: Mirrors | undefined
   /** Peers from which this agent has turned reads off. */
@@ -80,8 +79,8 @@ export const distrusted = ({ memory }: SavedVolume): Change => ({ memory: memory
  * so what is known against the replica stays, and so do the records of commands that must be undone.
  */
 export function afterVanishing(saved: SavedVolume): SavedVolume | undefined {
-  const { touched, unlocked, stated, formerQuorum, suspicion, rollbackSource, accused, awaitingResync, differing } = saved
-  const kept = { formerQuorum, suspicion, accused: lastingAccusations(accused), awaitingResync, differing }
+  const { touched, unlocked, stated, formerQuorum, suspicion, rollbackSource, accused, awaitingResync, lostMarks, differing } = saved
+  const kept = { formerQuorum, suspicion, accused: lastingAccusations(accused), awaitingResync, lostMarks, differing }
   const isEmpty = touched.size + stated.size === 0 && Object.values(kept).every((value) => value === undefined)
   return isEmpty ? undefined : { ...kept, keepers: suspicion && saved.keepers, rollbackSource, touched, unlocked, stated, goneDays: 0 }
 }

@@ -53,6 +53,18 @@ test('a new process does not rely on marks, and a new boot not on a copy', () =>
   expect([...(restarted(marks).memory?.keys() ?? [])]).toEqual(['a1'])
 })
 
+test('unsaved marks are lost in a reboot, and stay so after a restart or a second reboot', () => {
+  const peers = new Set(['a1'])
+  const unsaved = { ...known, unsavedMarks: peers }
+  const lost = rebooted(unsaved)
+  expect([restarted(unsaved), lost, restarted(lost), rebooted(lost)].map((one) => [one.unsavedMarks, one.lostMarks])).toEqual([
+    [peers, undefined],
+    [undefined, peers],
+    [undefined, peers],
+    [undefined, peers],
+  ])
+})
+
 test('the state directory that keeps a suspicion is remembered after a reboot', () => {
   const keepers = new Map([['a1', 'first']])
   expect(rebooted({ ...known, keepers }).keepers).toEqual(keepers)

@@ -1,0 +1,57 @@
+/** a1 has lost the writer on a2 while b1 was away. */
+import { describe, expect, test } from 'vitest'
+import { snapshotOf } from '../../../../test/support/drbd-node.ts'
+import { AWAY, type End, repairReading, volumeWith, WRITER } from '../../../../test/support/repair-readings.ts'
+import { nextLostMarks, nextUnsavedMarks } from './unsaved-marks.ts'
+
+const B1 = new Set(['b1'])
+const LOST_WRITER = { ...WRITER, ...AWAY }
+
+describe('marks may be unsaved', () => {
+  const unsaved = (b1: End, { isTakenOver = false, unlocked = [] as string[] } = {}) => {
+    const resource = volumeWith({ b1, a2: LOST_WRITER })
+    const reading = repairReading('a1', resource, { previous: volumeWith({ b1, a2: WRITER }), isTakenOver: () => isTakenOver })
+    return nextUnsavedMarks(undefined, reading, snapshotOf(resource, ...unlocked).shown[0])
+  }
+  const marked = { ...AWAY, outOfSyncKib: 4 }
+
+  test('if the writer could continue without the replica', () => {
+    expect([
+      unsaved(AWAY, { isTakenOver: true }),
+      unsaved(marked, { unlocked: ['b1'] }),
+      unsaved({ ...marked, peerDiskState: 'Outdated' }),
+    ]).toEqual([B1, B1, B1])
+  })
+
+  test('but not if it was frozen or wrote nothing', () => {
+    expect([unsaved(marked), unsaved(AWAY, { unlocked: ['b1'] })]).toEqual([undefined, undefined])
+  })
+
+  test('until the replica or a writer is back', () => {
+    const after = (b1: End, a2: End) => nextUnsavedMarks(B1, repairReading('a1', volumeWith({ b1, a2 })), undefined)
+    expect([after(AWAY, LOST_WRITER), after({}, LOST_WRITER), after(AWAY, WRITER)]).toEqual([B1, undefined, undefined])
+  })
+})
+
+describe('after a reboot has erased them', () => {
+  const next = (ends: Record<string, End>, own: Parameters<typeof volumeWith>[1] = {}, takenOver: readonly string[] = []) =>
+    nextLostMarks(B1, repairReading('a1', volumeWith(ends, own), { isTakenOver: (peer) => takenOver.includes(peer) }))
+  const [needsCopy, isOpen, needsNothing] = [{ lacking: ['b1'] }, { lostMarks: B1, lacking: [] }, { lacking: [] }]
+
+  test('a fenced replica needs a full copy at once, unless a third one may have resynced it', () => {
+    expect([next({ b1: AWAY }, {}, ['b1']), next({ b1: AWAY, b2: AWAY }, {}, ['b1'])]).toEqual([needsCopy, isOpen])
+  })
+
+  test('any other needs one when DRBD resyncs it from here, or may have done so', () => {
+    const target = { replicationState: 'SyncSource', peerDiskState: 'Inconsistent' } as const
+    expect([next({ b1: AWAY }), next({ b1: target }), next({ b1: {} })]).toEqual([isOpen, needsCopy, needsCopy])
+  })
+
+  test('it needs none if this replica is resynced instead', () => {
+    expect([
+      next({ b1: { replicationState: 'SyncTarget' } }, { disk: 'Inconsistent' }),
+      next({ b1: { signals: { resyncedFrom: 1 } } }),
+      next({ b1: {} }, { isAheadOfEvents: true }),
+    ]).toEqual([needsNothing, needsNothing, isOpen])
+  })
+})
