@@ -108,6 +108,17 @@ test('the expected effect of a command needs no reading of the options, and any 
   expect(shows().at(-1)).toBe(`show ${other} --json --show-defaults`)
 })
 
+test('a late event of a disconnect needs no reading of the options', async () => {
+  const { folder, volumes, drbd, calls, name } = await start({ prelude: '[ $1 = disconnect ] && exec mv "cut/$2" status' })
+  const losses = () => named((drbd.snapshot() as KnownDrbd).resources, name)?.connections[0]?.losses
+  volumes.losePeer([name])
+  await until(() => expect(losses()).toBe(1))
+  await drbd.execute({ kind: 'disconnect-force', resource: name, peer: 'b1', peerNodeId: 1 })
+  appendFileSync(join(folder, 'events'), `change connection name:${name} peer-node-id:1 connection:StandAlone\n`)
+  await until(() => expect(losses()).toBe(2))
+  expect(calls().filter((call) => call.startsWith('show'))).toHaveLength(1)
+})
+
 test('everything is read if a resource is gone, or if many change at once', async () => {
   const { volumes, drbd, calls, name } = await start()
   volumes.remove(name)

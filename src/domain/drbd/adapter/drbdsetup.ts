@@ -7,7 +7,17 @@ import type { DrbdCommand } from '../commands.ts'
 import { withCounters } from './counters.ts'
 import { CommandRunner } from './execute.ts'
 import { EventFollower } from './follower.ts'
-import { connectionTo, holdsRequest, isAllConnected, isSameData, mayServeReads, named, type Resource, reusing } from '../model.ts'
+import {
+  type Connection,
+  connectionTo,
+  holdsRequest,
+  isAllConnected,
+  isSameData,
+  mayServeReads,
+  named,
+  type Resource,
+  reusing,
+} from '../model.ts'
 import { Namespaces } from './namespaces.ts'
 import { NewConnections } from './new-connections.ts'
 import { RepeatedAnswer } from './repeated.ts'
@@ -397,17 +407,18 @@ const settingOf = (resource: Resource): string | undefined => stateOf(resource)?
 
 const isSameSetting = (a: Resource, b: Resource): boolean => a === b || settingOf(a) === settingOf(b)
 
-/** What a command makes of a resource that has lost a peer. @param read gives the number of losses, which a disconnect may raise */
+/**
+ * What a command makes of a resource that has lost a peer.
+ * @param read gives the number of losses. A disconnect raises that when its event arrives, which can be after the next reading
+ */
 function expectedAfter(command: DrbdCommand | undefined, before: Resource, read: Resource): Resource {
-  if (command?.kind === 'resume-io') return { ...before, suspended: { ...before.suspended, fencing: false } }
-  if (command?.kind !== 'disconnect-force') return before
-  const { losses } = connectionTo(read, command.peer) ?? {}
-  const connections = before.connections.map((one) =>
-    one.peer === command.peer && one.connectionState === 'Connecting'
-      ? { ...one, connectionState: 'StandAlone' as const, ...(losses !== undefined && { losses }) }
-      : one,
-  )
-  return { ...before, connections }
+  const isClosed = ({ peer, connectionState }: Connection): boolean =>
+    connectionState === 'StandAlone' || (connectionState === 'Connecting' && command?.kind === 'disconnect-force' && peer === command.peer)
+  const connections = before.connections.map((one) => {
+    const { losses } = connectionTo(read, one.peer) ?? {}
+    return isClosed(one) ? { ...one, connectionState: 'StandAlone' as const, ...(losses !== undefined && { losses }) } : one
+  })
+  return { ...before, connections, ...(command?.kind === 'resume-io' && { suspended: { ...before.suspended, fencing: false } }) }
 }
 
 const areSameStates = (a: readonly Resource[], b: readonly Resource[]): boolean =>
