@@ -27,12 +27,9 @@ export function checkRepairs(world: World, mesh: Mesh): void {
   }
 }
 
-/** DRBD fails the reads of a diskless writer that is not frozen, if its agent has turned reads off for every replica that it reaches. */
+/** DRBD fails the reads of a writer that runs although its agent has turned off its last readable replica. */
 export function checkReads(world: World, mesh: Mesh): void {
-  for (const side of mesh.sides) {
-    if (!side.isUp || !side.isPrimary || side.disk !== 'Diskless' || side.isFrozen || side.isSuspended) continue
-    const usable = side.ends.filter((end) => end.connection === 'Connected' && meshSideOn(mesh, end.peer)?.disk === 'UpToDate')
-    if (usable.length > 0 && usable.every(({ isUnread }) => isUnread))
+  for (const side of mesh.sides)
+    if (side.isUp && side.isPrimary && side.hasNoReads === true && !side.isFrozen && !side.isSuspended)
       violate(world, 'P3 no self-made outage', `${mesh.name} gets I/O errors, because reads are off for every replica that it reaches`)
-  }
 }

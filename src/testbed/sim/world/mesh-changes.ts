@@ -6,11 +6,13 @@ import {
   arePeers,
   closeMesh,
   endTo,
+  hasDataAccess,
   hasGap,
   isReadByWriter,
   linkedPeer,
   linkedPeers,
   type Mesh,
+  type MeshEnd,
   type MeshSide,
   mayOpenMesh,
   meshSideOn,
@@ -74,7 +76,7 @@ export function runMeshCommand(mesh: Mesh, side: MeshSide, command: DrbdCommand,
       return end !== undefined
     case 'reads-off':
     case 'reads-on':
-      if (end) end.isUnread = command.kind === 'reads-off'
+      if (end) setReads(mesh, side, end, command.kind === 'reads-on')
       return end !== undefined
     case 'prefer-remote':
     case 'prefer-local':
@@ -119,6 +121,12 @@ function startGeneration(mesh: Mesh, side: MeshSide): void {
     one.head = one.head === head ? written : { ...written, before: one.head, of: written }
     one.claim = next
   }
+}
+
+function setReads(mesh: Mesh, side: MeshSide, end: MeshEnd, isOn: boolean): void {
+  const isServed = side.hasNoReads === true || (side.isPrimary && hasDataAccess(mesh, side))
+  end.isUnread = !isOn
+  side.hasNoReads = isServed && !hasDataAccess(mesh, side)
 }
 
 /** Seen on DRBD 9.3.3: the write that hung stays on the replicas that the writer still had. They mark it at its demotion or loss. */

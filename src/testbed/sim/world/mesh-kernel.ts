@@ -5,6 +5,7 @@ import {
   endTo,
   feedOf,
   hasBlockedTurn,
+  hasDataAccess,
   hasGap,
   isReadByWriter,
   hasDoomedWrite,
@@ -62,6 +63,7 @@ export function turnMesh(mesh: Mesh, events: MeshEvents): void {
       mesh.changes += 1
     }
     for (const end of side.ends) if (end.owesReconciliation === true) settleSource(mesh, side, end)
+    if (side.hasNoReads === true && (!side.isPrimary || hasDataAccess(mesh, side))) side.hasNoReads = false
     const isWhole = side.ends.every((end) => end.connection === 'Connected' || !end.isLocked || end.isPeerOutdated)
     if (isWhole) side.isThawedAlone = false
     // As recorded, it continues alone on a peer's disk.
@@ -152,7 +154,9 @@ export function loseEnd(mesh: Mesh, side: MeshSide, end: MeshEnd, events: Pick<M
 /** Two replicas of one generation clear their marks when one of them loses the writer, or one overwrites the other. */
 function loseWriter(mesh: Mesh, side: MeshSide, writer: MeshSide | undefined): void {
   side.hasPendingWrite = false
-  if (side.unsharedWrite === 'marked') for (const end of absentReplicas(mesh, side)) end.marks ||= 1
+  // Seen on DRBD 9.3.3: it marks a diskless writer's recent writes for every absent replica, even for one that has them.
+  const wasBusy = mesh.hasReconnectRaces === true && side.part === 'replica' && writer?.part !== 'replica' && writer?.hasWritten !== false
+  if (wasBusy || side.unsharedWrite === 'marked') for (const end of absentReplicas(mesh, side)) end.marks ||= 1
   const isSource = side.disk === 'UpToDate' && !side.isPrimary
   for (const end of side.ends) end.owesReconciliation = isSource && end.connection === 'Connected' && end.isPeerIncomplete
   for (const peer of linkedPeers(mesh, side)) {

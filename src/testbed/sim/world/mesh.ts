@@ -88,6 +88,8 @@ export interface MeshSide {
   isSuspended: boolean
   /** Its own disk was worse than that of a peer when it froze: DRBD thaws it by itself. */
   isFrozenInVain: boolean
+  /** `allow-remote-read=no` has taken its last readable replica. Unlike a change of state, that does not suspend it. */
+  hasNoReads?: boolean
   /** DRBD thawed it although a peer is away: freeze mode does not hold for what it writes then. */
   isThawedAlone: boolean
   /** A write waits for a peer that does not answer. */
@@ -339,6 +341,13 @@ export function feedOf(mesh: Mesh, side: MeshSide): MeshSide | undefined {
   }
   return undefined
 }
+
+/** Whether DRBD believes that this side can read. It may not have noticed a loss yet. */
+export const hasDataAccess = (mesh: Mesh, side: MeshSide): boolean =>
+  side.disk === 'UpToDate' ||
+  side.ends.some(
+    (end) => end.connection === 'Connected' && !end.isUnread && (linkedPeer(mesh, side, end)?.disk ?? 'UpToDate') === 'UpToDate',
+  )
 
 /** A writer on a resync target has noticed the loss of its last source, and a write hangs. */
 export const hasDoomedWrite = (mesh: Mesh, side: MeshSide): boolean =>
