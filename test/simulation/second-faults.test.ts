@@ -55,6 +55,21 @@ test.each<[string, readonly string[], boolean]>([
   expect(site.harm([])).toMatchObject({ violations: [], down: 0 })
 })
 
+test('without freeze mode, a blackout after the loss of the network makes no replica suspect', async () => {
+  const site = await siteWith([{ home: 'a2', replicas: ['a1', 'b1'] }], { isFreezeMode: false, watchdogMs: 30_000 })
+  site.apply({ kind: 'cut', from: 'a1', to: 'b1', isOneWay: false })
+  await site.wait(1_500)
+  const nodes = ['a1', 'a2', 'b1', 'b2']
+  for (const from of nodes)
+    for (const to of [...nodes, 'witness', 'api']) if (from !== to) site.apply({ kind: 'cut', from, to, isOneWay: false })
+  await site.wait(10_000)
+  for (const target of ['a', 'b']) await power(site, 'power-off', target, 500)
+  site.apply({ kind: 'heal' })
+  for (const target of ['a', 'b']) site.apply({ kind: 'power-on', target })
+  await site.wait(60_000)
+  expect([site.suspects, site.world.counts.get('drbd copy-all')]).toEqual([[], undefined])
+})
+
 /** The writer on a2 stays in the old data generation. */
 async function resumeWithoutB1(site: Site): Promise<void> {
   await power(site, 'power-off', 'b1', 3_000)

@@ -39,9 +39,10 @@ export function nextUnsavedMarks(
   const hasLostWriter = previous?.connections.some((one) => isWriterWithoutDisk(one) && isAway(one.peer)) === true
   if (!before && !hasLostWriter) return undefined
   if (resource.role === 'Primary' || resource.connections.some(({ peerRole }) => peerRole === 'Primary')) return undefined
-  // Otherwise the writer was frozen, and none of those writes was acknowledged.
+  // The loss itself marks writes for every absent replica, even for a newer one. And a frozen writer had none acknowledged.
+  const hadMarks = ({ peer }: Connection): boolean => previous?.connections.some((one) => one.peer === peer && markedKib(one) > 0) === true
   const isLeftBehind = (one: Connection): boolean =>
-    isTakenOver(one.peer) || (markedKib(one) > 0 && (isKnownBehind(one) || !isFreezing(shown, one)))
+    isTakenOver(one.peer) || (hadMarks(one) && (isKnownBehind(one) || !isFreezing(shown, one)))
   const peers = before ?? resource.connections.filter((one) => hasReplica(one) && isLeftBehind(one)).map(({ peer }) => peer)
   return unlessEmpty(new Set([...peers].filter(isAway)))
 }
@@ -58,13 +59,12 @@ export function nextLostMarks(
   const { connections } = resource
   if (!before || hasDisk(resource, 'Inconsistent') || connections.some(({ signals }) => signals?.resyncedFrom !== undefined))
     return { lostMarks: undefined, lacking: [] }
-  const isOnlySource = connections.filter(hasReplica).every(({ peer }) => isTakenOver(peer))
   // A resync can end before the agent has started.
   const isEqual = (one: Connection): boolean =>
     isConnectedUpToDate(one) && hasDisk(resource, 'UpToDate') && resource.isAheadOfEvents !== true
-  const lacking = connections
-    .filter((one) => before.has(one.peer) && (isOnlySource || isIn(one, 'SyncSource', 'PausedSyncS') || isEqual(one)))
-    .map(({ peer }) => peer)
+  const isFed = (one: Connection): boolean => isIn(one, 'SyncSource', 'PausedSyncS') || isEqual(one)
+  const isOnlySource = connections.filter(hasReplica).every((one) => isTakenOver(one.peer) || isFed(one))
+  const lacking = connections.filter((one) => before.has(one.peer) && (isOnlySource || isFed(one))).map(({ peer }) => peer)
   const isOpen = (peer: string): boolean => !lacking.includes(peer) && (connectionTo(resource, peer) !== undefined || isRemembered(peer))
   return { lostMarks: unlessEmpty(new Set([...before].filter(isOpen))), lacking }
 }
