@@ -1,12 +1,25 @@
 /** Failures of the torture test. The model must fail on those that the agents do not prevent (docs/limits.md). */
 import { expect, test } from 'vitest'
+import { checkReads } from '../../src/testbed/sim/observer/repairs.ts'
 import { bindPod } from '../../src/testbed/sim/world/api.ts'
-import { closeMesh, hasGap, isReadByWriter, type Mesh, openMesh } from '../../src/testbed/sim/world/mesh.ts'
+import { loseEnd } from '../../src/testbed/sim/world/mesh-kernel.ts'
+import {
+  closeMesh,
+  endTo,
+  hasGap,
+  isReadByWriter,
+  type Mesh,
+  type MeshEnd,
+  type MeshSide,
+  meshSideOn,
+  openMesh,
+  signalOn,
+} from '../../src/testbed/sim/world/mesh.ts'
 import { contains } from '../../src/testbed/sim/world/writes.ts'
 import { Site, type SitePlan } from '../bench/site-life/site.ts'
 
 const HOUR_MS = 3_600_000
-const [A2, B1] = [1, 2]
+const [A1, A2, B1] = [0, 1, 2]
 
 async function siteOf(change: Partial<SitePlan> = {}): Promise<Site> {
   const volumes = Array.from({ length: 6 }, () => ({ home: 'a2', replicas: ['a1', 'b1'] }))
@@ -91,6 +104,21 @@ test('a VM without any replica does not recover if a snapshot ends meanwhile', a
   site.apply({ kind: 'heal' })
   await site.wait(60_000)
   expect(site.writers).toEqual([undefined, 'a2', 'a2', 'a2', 'a2', 'a2'])
+})
+
+test('a VM gets no I/O error if DRBD thaws it again with only a replica that has just become suspect', async () => {
+  const site = await siteOf({ volumes: [{ home: 'a2', replicas: ['a1', 'b1'] }] })
+  const [volume] = site.world.volumes as [Mesh]
+  const [writer, b1] = [A2, B1].map((node) => meshSideOn(volume, node)) as [MeshSide, MeshSide]
+  site.apply({ kind: 'power-off', target: 'a1' })
+  // The model has no second thaw, so this test causes the events of the trace.
+  loseEnd(volume, writer, endTo(writer, A1) as MeshEnd, { frozen: () => {} })
+  signalOn(volume, b1, endTo(b1, A2) as MeshEnd, 'raisedOwnDisk')
+  await site.wait(500)
+  expect(site.suspects).toEqual(['vm0 on b1'])
+  writer.isFrozen = false
+  checkReads(site.world, volume)
+  expect(site.harm([]).violations).toEqual([])
 })
 
 test('replicas differ in a write that was never acknowledged after a blackout during a cut', async () => {
