@@ -9,9 +9,9 @@ const TARGET: End = { replicationState: 'SyncSource', peerDiskState: 'Inconsiste
 const LOST_WRITER = { ...WRITER, ...AWAY }
 
 describe('marks may be unsaved', () => {
-  const unsaved = (b1: End, { isTakenOver = false, unlocked = [] as string[], before = b1 } = {}) => {
+  const unsaved = (b1: End, { isTakenOver = false, unlocked = [] as string[] } = {}) => {
     const resource = volumeWith({ b1, a2: LOST_WRITER })
-    const reading = repairReading('a1', resource, { previous: volumeWith({ b1: before, a2: WRITER }), isTakenOver: () => isTakenOver })
+    const reading = repairReading('a1', resource, { previous: volumeWith({ b1, a2: WRITER }), isTakenOver: () => isTakenOver })
     return nextUnsavedMarks(undefined, reading, snapshotOf(resource, ...unlocked).shown[0])
   }
   const marked = { ...AWAY, outOfSyncKib: 4 }
@@ -24,8 +24,8 @@ describe('marks may be unsaved', () => {
     ]).toEqual([B1, B1, B1])
   })
 
-  test('but not if it was frozen, or if only its loss has set marks', () => {
-    expect([unsaved(marked), unsaved(marked, { unlocked: ['b1'], before: AWAY })]).toEqual([undefined, undefined])
+  test('but not if it was frozen or wrote nothing', () => {
+    expect([unsaved(marked), unsaved(AWAY, { unlocked: ['b1'] })]).toEqual([undefined, undefined])
   })
 
   test('until the replica or a writer is back', () => {
@@ -43,19 +43,20 @@ describe('after a reboot has erased them', () => {
     expect([next({ b1: AWAY }, {}, ['b1']), next({ b1: AWAY, b2: AWAY }, {}, ['b1'])]).toEqual([needsCopy, isOpen])
   })
 
-  test('a third replica that has its data from this one is no other source', () => {
-    expect([next({ b1: AWAY, b2: TARGET }, {}, ['b1']), next({ b1: AWAY, b2: {} }, {}, ['b1'])]).toEqual([needsCopy, needsCopy])
+  test('a resync target is no other source, but an equal replica is', () => {
+    expect([next({ b1: AWAY, b2: TARGET }, {}, ['b1']), next({ b1: AWAY, b2: {} }, {}, ['b1'])]).toEqual([needsCopy, isOpen])
   })
 
-  test('any other needs one when DRBD resyncs it from here, or may have done so', () => {
-    expect([next({ b1: AWAY }), next({ b1: TARGET }), next({ b1: {} })]).toEqual([isOpen, needsCopy, needsCopy])
+  test('any other needs one when DRBD resyncs it from here, however briefly', () => {
+    expect([next({ b1: AWAY }), next({ b1: TARGET }), next({ b1: { signals: { resyncedTo: 1 } } })]).toEqual([isOpen, needsCopy, needsCopy])
   })
 
-  test('it needs none if this replica is resynced instead', () => {
+  test('it needs none if this replica is resynced instead, or if they meet without a resync', () => {
     expect([
       next({ b1: { replicationState: 'SyncTarget' } }, { disk: 'Inconsistent' }),
       next({ b1: { signals: { resyncedFrom: 1 } } }),
+      next({ b1: {} }),
       next({ b1: {} }, { isAheadOfEvents: true }),
-    ]).toEqual([needsNothing, needsNothing, isOpen])
+    ]).toEqual([needsNothing, needsNothing, needsNothing, isOpen])
   })
 })

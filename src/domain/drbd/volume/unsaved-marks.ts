@@ -39,17 +39,16 @@ export function nextUnsavedMarks(
   const hasLostWriter = previous?.connections.some((one) => isWriterWithoutDisk(one) && isAway(one.peer)) === true
   if (!before && !hasLostWriter) return undefined
   if (resource.role === 'Primary' || resource.connections.some(({ peerRole }) => peerRole === 'Primary')) return undefined
-  // The loss itself marks writes for every absent replica, even for a newer one. And a frozen writer had none acknowledged.
-  const hadMarks = ({ peer }: Connection): boolean => previous?.connections.some((one) => one.peer === peer && markedKib(one) > 0) === true
+  // Otherwise the writer was frozen, and none of those writes was acknowledged.
   const isLeftBehind = (one: Connection): boolean =>
-    isTakenOver(one.peer) || (hadMarks(one) && (isKnownBehind(one) || !isFreezing(shown, one)))
+    isTakenOver(one.peer) || (markedKib(one) > 0 && (isKnownBehind(one) || !isFreezing(shown, one)))
   const peers = before ?? resource.connections.filter((one) => hasReplica(one) && isLeftBehind(one)).map(({ peer }) => peer)
   return unlessEmpty(new Set([...peers].filter(isAway)))
 }
 
 /**
  * While this node was off, the peer may have got the writes from a third replica, or may have become the newest. So it needs a full copy
- * only once this replica turns out to be its source.
+ * only once DRBD resyncs it from here, or if it is fenced and has no other source.
  * @returns also the peers that need one.
  */
 export function nextLostMarks(
@@ -59,12 +58,14 @@ export function nextLostMarks(
   const { connections } = resource
   if (!before || hasDisk(resource, 'Inconsistent') || connections.some(({ signals }) => signals?.resyncedFrom !== undefined))
     return { lostMarks: undefined, lacking: [] }
-  // A resync can end before the agent has started.
-  const isEqual = (one: Connection): boolean =>
-    isConnectedUpToDate(one) && hasDisk(resource, 'UpToDate') && resource.isAheadOfEvents !== true
-  const isFed = (one: Connection): boolean => isIn(one, 'SyncSource', 'PausedSyncS') || isEqual(one)
-  const isOnlySource = connections.filter(hasReplica).every((one) => isTakenOver(one.peer) || isFed(one))
-  const lacking = connections.filter((one) => before.has(one.peer) && (isOnlySource || isFed(one))).map(({ peer }) => peer)
-  const isOpen = (peer: string): boolean => !lacking.includes(peer) && (connectionTo(resource, peer) !== undefined || isRemembered(peer))
+  const isTarget = (one: Connection): boolean => isIn(one, 'SyncSource', 'PausedSyncS') || one.signals?.resyncedTo !== undefined
+  const isOnlySource = connections.filter(hasReplica).every((one) => isTakenOver(one.peer) || isTarget(one))
+  const lacking = connections.filter((one) => before.has(one.peer) && (isOnlySource || isTarget(one))).map(({ peer }) => peer)
+  const isOpen = (peer: string): boolean => {
+    const connection = connectionTo(resource, peer)
+    if (connection === undefined) return isRemembered(peer)
+    // A short resync would look like none.
+    return !lacking.includes(peer) && (!isConnectedUpToDate(connection) || resource.isAheadOfEvents === true)
+  }
   return { lostMarks: unlessEmpty(new Set([...before].filter(isOpen))), lacking }
 }
