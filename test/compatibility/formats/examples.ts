@@ -236,6 +236,7 @@ const volume: Full<SavedVolume> = {
   awaitingResync: peers,
   staleMarks: new Map([...peers].map((peer) => [peer, 80])),
   unsavedMarks: peers,
+  isOnlySource: true,
   lostMarks: peers,
   differing: peers,
   mirrors: { peers: ['b1'], hasLostAll: true },

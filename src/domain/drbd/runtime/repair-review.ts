@@ -78,7 +78,7 @@ export function reviewRepair(volume: UpVolume, volumes: Volumes, facts: RepairFa
   const stalls = nextStalls(volume.stalls, reading, resync)
   const change = {
     ...accusations,
-    unsavedMarks: nextUnsavedMarks(saved.unsavedMarks, reading, volume.shown),
+    ...nextUnsavedMarks(saved, reading, volume.shown),
     lostMarks,
     keepers,
     mirrors,

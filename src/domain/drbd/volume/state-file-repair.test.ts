@@ -65,6 +65,12 @@ test('unsaved marks are lost in a reboot, and stay so after a restart or a secon
   ])
 })
 
+test('the only source of a replica accuses it as soon as a reboot has erased the marks', () => {
+  const unsaved: SavedVolume = { ...known, unsavedMarks: new Set(['a1']), isOnlySource: true }
+  const { accused, lostMarks } = rebooted(restarted(unsaved))
+  expect([restarted(unsaved).accused, accused?.get('a1')?.need, lostMarks]).toEqual([undefined, 'full', undefined])
+})
+
 test('the state directory that keeps a suspicion is remembered after a reboot', () => {
   const keepers = new Map([['a1', 'first']])
   expect(rebooted({ ...known, keepers }).keepers).toEqual(keepers)

@@ -28,6 +28,7 @@ export function repairAsJson(saved: SavedVolume): object | undefined {
     differing: listOf(saved.differing),
     staleMarks: staleMarks && Object.fromEntries(staleMarks),
     unsavedMarks: listOf(saved.unsavedMarks),
+    isOnlySource: saved.unsavedMarks && saved.isOnlySource,
     lostMarks: listOf(saved.lostMarks),
     mirrors: listOf(mirrors?.peers),
     ...(mirrors?.hasLostAll === true && { hasLostAll: true }),
@@ -82,7 +83,8 @@ export function repairOf(saved: SavedVolume, file: Fields, name: string, isSameB
   const chosenOver = accusedInFull(undefined, setOf(stored['chosenOver']) ?? [], -Infinity, true)
   const mirrors = isSameBoot ? setOf(stored['mirrors']) : undefined
   const unsavedMarks = setOf(stored['unsavedMarks'])
-  const lostMarks = [...(setOf(stored['lostMarks']) ?? []), ...(isSameBoot ? [] : (unsavedMarks ?? []))]
+  const isOnlySource = stored['isOnlySource'] === true
+  const erased = isSameBoot ? [] : [...(unsavedMarks ?? [])]
   const stale = Object.entries(fieldsOf((isSameBoot ? stored['staleMarks'] : undefined) ?? {}, `repair.${name}.staleMarks`))
   const keepers = Object.entries(fieldsOf(stored['keepers'] ?? {}, `repair.${name}.keepers`))
   const fields: Partial<SavedVolume> = {
@@ -96,7 +98,7 @@ export function repairOf(saved: SavedVolume, file: Fields, name: string, isSameB
     rollbackSource: typeof rollbackSource === 'string' ? rollbackSource : undefined,
     accused: accusedInFull(
       chosenOver,
-      [...(setOf(stored['accused']) ?? [])].filter((peer) => !chosenOver?.has(peer)),
+      [...(setOf(stored['accused']) ?? []), ...(isOnlySource ? erased : [])].filter((peer) => !chosenOver?.has(peer)),
       -Infinity,
     ),
     keepers: keepers.length > 0 ? new Map(keepers.map(([peer, incarnation]) => [peer, String(incarnation)])) : undefined,
@@ -104,7 +106,8 @@ export function repairOf(saved: SavedVolume, file: Fields, name: string, isSameB
     differing: setOf(stored['differing']),
     staleMarks: stale.length > 0 ? new Map(stale.map(([peer, kib]) => [peer, Number(kib) || 0])) : undefined,
     unsavedMarks: isSameBoot ? unsavedMarks : undefined,
-    lostMarks: setOf(lostMarks),
+    isOnlySource: isSameBoot && isOnlySource ? true : undefined,
+    lostMarks: setOf([...(setOf(stored['lostMarks']) ?? []), ...(isOnlySource ? [] : erased)]),
     mirrors: mirrors && { peers: [...mirrors], hasLostAll: hasLostAll === true },
     // A reboot restores every option.
     unread: isSameBoot ? setOf(stored['unread']) : undefined,

@@ -12,7 +12,7 @@ describe('marks may be unsaved', () => {
   const unsaved = (b1: End, { isTakenOver = false, unlocked = [] as string[] } = {}) => {
     const resource = volumeWith({ b1, a2: LOST_WRITER })
     const reading = repairReading('a1', resource, { previous: volumeWith({ b1, a2: WRITER }), isTakenOver: () => isTakenOver })
-    return nextUnsavedMarks(undefined, reading, snapshotOf(resource, ...unlocked).shown[0])
+    return nextUnsavedMarks({}, reading, snapshotOf(resource, ...unlocked).shown[0]).unsavedMarks
   }
   const marked = { ...AWAY, outOfSyncKib: 4 }
 
@@ -28,26 +28,27 @@ describe('marks may be unsaved', () => {
     expect([unsaved(marked), unsaved(AWAY, { unlocked: ['b1'] })]).toEqual([undefined, undefined])
   })
 
+  test('on the only source, if no third replica is complete or away without a fence', () => {
+    const isOnlySource = (b2: End) => {
+      const [previous, resource] = [volumeWith({ b1: AWAY, b2, a2: WRITER }), volumeWith({ b1: AWAY, b2, a2: LOST_WRITER })]
+      return nextUnsavedMarks({}, repairReading('a1', resource, { previous, isTakenOver: (peer) => peer === 'b1' }), undefined).isOnlySource
+    }
+    expect([TARGET, {}, AWAY].map(isOnlySource)).toEqual([true, undefined, undefined])
+  })
+
   test('until the replica or a writer is back', () => {
-    const after = (b1: End, a2: End) => nextUnsavedMarks(B1, repairReading('a1', volumeWith({ b1, a2 })), undefined)
+    const after = (b1: End, a2: End) =>
+      nextUnsavedMarks({ unsavedMarks: B1 }, repairReading('a1', volumeWith({ b1, a2 })), undefined).unsavedMarks
     expect([after(AWAY, LOST_WRITER), after({}, LOST_WRITER), after(AWAY, WRITER)]).toEqual([B1, undefined, undefined])
   })
 })
 
 describe('after a reboot has erased them', () => {
-  const next = (ends: Record<string, End>, own: Parameters<typeof volumeWith>[1] = {}, takenOver: readonly string[] = []) =>
-    nextLostMarks(B1, repairReading('a1', volumeWith(ends, own), { isTakenOver: (peer) => takenOver.includes(peer) }))
+  const next = (ends: Record<string, End>, own: Parameters<typeof volumeWith>[1] = {}) =>
+    nextLostMarks(B1, repairReading('a1', volumeWith(ends, own)))
   const [needsCopy, isOpen, needsNothing] = [{ lacking: ['b1'] }, { lostMarks: B1, lacking: [] }, { lacking: [] }]
 
-  test('a fenced replica needs a full copy at once, unless a third one may have resynced it', () => {
-    expect([next({ b1: AWAY }, {}, ['b1']), next({ b1: AWAY, b2: AWAY }, {}, ['b1'])]).toEqual([needsCopy, isOpen])
-  })
-
-  test('a resync target is no other source, but an equal replica is', () => {
-    expect([next({ b1: AWAY, b2: TARGET }, {}, ['b1']), next({ b1: AWAY, b2: {} }, {}, ['b1'])]).toEqual([needsCopy, isOpen])
-  })
-
-  test('any other needs one when DRBD resyncs it from here, however briefly', () => {
+  test('a replica needs a full copy when DRBD resyncs it from here, however briefly', () => {
     expect([next({ b1: AWAY }), next({ b1: TARGET }), next({ b1: { signals: { resyncedTo: 1 } } })]).toEqual([isOpen, needsCopy, needsCopy])
   })
 

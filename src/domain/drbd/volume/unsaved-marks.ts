@@ -14,6 +14,7 @@ import {
   isConnectedUpToDate,
   isDisklessPeer,
   isIn,
+  isIncompletePeer,
   isKnownBehind,
   isWriterWithoutDisk,
   markedKib,
@@ -24,48 +25,55 @@ import { isFreezing } from './freeze-mode.ts'
 export interface UnsavedMarks {
   /** The absent replicas for which DRBD may have unsaved marks. */
   readonly unsavedMarks?: ReadonlySet<string> | undefined
-  /** The same replicas after a reboot, until it is known whether they depend on this one. */
+  /** They are fenced, and no other replica can resync them. So the state file opens with them accused after a reboot. */
+  readonly isOnlySource?: true | undefined
+  /** Otherwise it opens with them here. See `nextLostMarks`. */
   readonly lostMarks?: ReadonlySet<string> | undefined
 }
 
-const hasReplica = (one: Connection): boolean => !isDisklessPeer(one) && !hasDisk(one, 'Diskless')
+const NONE = { unsavedMarks: undefined, isOnlySource: undefined } as const
 
 export function nextUnsavedMarks(
-  before: UnsavedMarks['unsavedMarks'],
+  before: UnsavedMarks,
   { resource, previous, isTakenOver }: AccusationReading,
   shown: ShownResource | undefined,
-): UnsavedMarks['unsavedMarks'] {
+): Omit<UnsavedMarks, 'lostMarks'> {
   const isAway = (peer: string): boolean => !isConnectedTo(resource, peer)
-  const hasLostWriter = previous?.connections.some((one) => isWriterWithoutDisk(one) && isAway(one.peer)) === true
-  if (!before && !hasLostWriter) return undefined
-  if (resource.role === 'Primary' || resource.connections.some(({ peerRole }) => peerRole === 'Primary')) return undefined
+  if (resource.role === 'Primary' || resource.connections.some(({ peerRole }) => peerRole === 'Primary')) return NONE
+  const record = (peers: Iterable<string>, isOnlySource: boolean): Omit<UnsavedMarks, 'lostMarks'> => {
+    const unsavedMarks = unlessEmpty(new Set([...peers].filter(isAway)))
+    return { unsavedMarks, isOnlySource: unsavedMarks && isOnlySource ? true : undefined }
+  }
+  if (before.unsavedMarks) return record(before.unsavedMarks, before.isOnlySource === true)
+  if (!previous?.connections.some((one) => isWriterWithoutDisk(one) && isAway(one.peer))) return NONE
+  const replicas = previous.connections.filter((one) => !isDisklessPeer(one) && !hasDisk(one, 'Diskless'))
+  const isOnlySource = replicas.every((one) => (one.connectionState === 'Connected' ? isIncompletePeer(one) : isTakenOver(one.peer)))
   // Otherwise the writer was frozen, and none of those writes was acknowledged.
-  const isLeftBehind = (one: Connection): boolean =>
-    isTakenOver(one.peer) || (markedKib(one) > 0 && (isKnownBehind(one) || !isFreezing(shown, one)))
-  const peers = before ?? resource.connections.filter((one) => hasReplica(one) && isLeftBehind(one)).map(({ peer }) => peer)
-  return unlessEmpty(new Set([...peers].filter(isAway)))
+  const wasWrittenWithout = (one: Connection | undefined): boolean =>
+    one !== undefined && markedKib(one) > 0 && (isKnownBehind(one) || !isFreezing(shown, one))
+  const peers = replicas.map(({ peer }) => peer).filter((peer) => isTakenOver(peer) || wasWrittenWithout(connectionTo(resource, peer)))
+  return record(peers, isOnlySource)
 }
 
 /**
  * While this node was off, the peer may have got the writes from a third replica, or may have become the newest. So it needs a full copy
- * only once DRBD resyncs it from here, or if it is fenced and has no other source.
+ * only once DRBD resyncs it from here.
  * @returns also the peers that need one.
  */
 export function nextLostMarks(
   before: UnsavedMarks['lostMarks'],
-  { resource, isTakenOver, isRemembered }: AccusationReading,
+  { resource, isRemembered }: AccusationReading,
 ): Pick<UnsavedMarks, 'lostMarks'> & { readonly lacking: readonly string[] } {
   const { connections } = resource
   if (!before || hasDisk(resource, 'Inconsistent') || connections.some(({ signals }) => signals?.resyncedFrom !== undefined))
     return { lostMarks: undefined, lacking: [] }
   const isTarget = (one: Connection): boolean => isIn(one, 'SyncSource', 'PausedSyncS') || one.signals?.resyncedTo !== undefined
-  const isOnlySource = connections.filter(hasReplica).every((one) => isTakenOver(one.peer) || isTarget(one))
-  const lacking = connections.filter((one) => before.has(one.peer) && (isOnlySource || isTarget(one))).map(({ peer }) => peer)
+  const lacking = connections.filter((one) => before.has(one.peer) && isTarget(one)).map(({ peer }) => peer)
   const isOpen = (peer: string): boolean => {
     const connection = connectionTo(resource, peer)
     if (connection === undefined) return isRemembered(peer)
     // A short resync would look like none.
-    return !lacking.includes(peer) && (!isConnectedUpToDate(connection) || resource.isAheadOfEvents === true)
+    return !isTarget(connection) && (!isConnectedUpToDate(connection) || resource.isAheadOfEvents === true)
   }
   return { lostMarks: unlessEmpty(new Set([...before].filter(isOpen))), lacking }
 }
