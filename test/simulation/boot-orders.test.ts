@@ -117,16 +117,16 @@ const apart = Object.values(second).flatMap((fails) => boots.map((one) => schedu
 describe('after a blackout', () => {
   it('no node is fenced in any boot order, and all VMs run again', async () => {
     expect(await firstWrong(shipped, connected, [...nobodyIsFenced, allRun])).toBeUndefined()
-  }, 120_000)
+  })
 
   it('with the link cut, neither room writes before one has fenced the other', async () => {
     expect(await firstWrong(shipped, apart, [...neverApart, oneGoesOn])).toBeUndefined()
-  }, 120_000)
+  })
 
   it('healthy nodes are fenced if nodes that were not heard yet are suspected', async () => {
     const mutant = await buildMutant([edit('consensus/protocol/contact.ts#isAwaited', '-Infinity', 'Infinity'), ...withoutInvariants])
     expect(await firstWrong(mutant, connected, nobodyIsFenced)).toMatchObject({ unmet: expect.stringContaining('fenced') })
-  }, 120_000)
+  })
 
   it('both rooms write if the first permit after a boot does not wait', async () => {
     const mutant = await buildMutant([
@@ -134,5 +134,5 @@ describe('after a blackout', () => {
       ...withoutInvariants,
     ])
     expect(await firstWrong(mutant, apart, neverApart)).toMatchObject({ unmet: 'both rooms write, and the link is cut' })
-  }, 120_000)
+  })
 })

@@ -13,16 +13,12 @@ describe('a directed schedule', () => {
     expect(new Set(names).size).toBe(names.length)
   })
 
-  it.each(directed)(
-    'catches: $name',
-    async ({ edits, caughtBy, schedule, firstSeed = 1, seeds = SEEDS }) => {
-      const mutant = await buildMutant([...edits, ...withoutInvariants])
-      for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
-        expect((await runSchedule(schedule(seed))).violations, `seed ${seed} of the shipped code`).toEqual([])
-        if ((await mutant.runSchedule(schedule(seed))).violations[0]?.property === caughtBy) return
-      }
-      expect.fail('the mutation survived')
-    },
-    60_000,
-  )
+  it.each(directed)('catches: $name', async ({ edits, caughtBy, schedule, firstSeed = 1, seeds = SEEDS }) => {
+    const mutant = await buildMutant([...edits, ...withoutInvariants])
+    for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
+      expect((await runSchedule(schedule(seed))).violations, `seed ${seed} of the shipped code`).toEqual([])
+      if ((await mutant.runSchedule(schedule(seed))).violations[0]?.property === caughtBy) return
+    }
+    expect.fail('the mutation survived')
+  })
 })

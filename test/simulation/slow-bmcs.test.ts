@@ -21,4 +21,4 @@ it('with slow BMCs, no power-off hits an unfenced node, and no answer gives a fa
     orders += counts.get('orders to switch off') ?? 0
   }
   expect(orders).toBeGreaterThan(SEEDS)
-}, 60_000)
+})

@@ -23,13 +23,7 @@ it.each([
   ['was chosen twice', false, edit('consensus/protocol/forced.ts#FORCED_STEP', '2 ** 20', '1')],
   ['does not become whole', true, edit('consensus/protocol/step.ts#onTick', 'teachWitness(state, out, nowMs)', '')],
   ['does not become whole', false, edit('consensus/protocol/rejoin.ts#waitOf', "? 'kill' : 'steady'", "? 'kill' : 'kill'")],
-])(
-  'finds a missing rule: %s (witness: %s)',
-  async (finding, hasWitness, mutation) => {
-    const mutant = await importEdited<{ searchAll: typeof searchAll }>("export * from '../test/simulation/exhaustive/search.ts'", [
-      mutation,
-    ])
-    expect(() => mutant.searchAll(hasWitness, 3)).toThrow(finding)
-  },
-  120_000,
-)
+])('finds a missing rule: %s (witness: %s)', async (finding, hasWitness, mutation) => {
+  const mutant = await importEdited<{ searchAll: typeof searchAll }>("export * from '../test/simulation/exhaustive/search.ts'", [mutation])
+  expect(() => mutant.searchAll(hasWitness, 3)).toThrow(finding)
+})
