@@ -373,8 +373,18 @@ function returningPeers(facts: PlanFacts, membership: Membership, resource: Reso
   const isVoter = (node: string): boolean => isVoterIn(membership, node)
   const wasLeft = (peer: string): boolean => saved.left?.has(peer) === true && !hasConsented(state)
   const isFrozenClient = role === 'Primary' && isDiskless(resource) && suspended.fencing
+  const isOtherPrimary = (node: string): boolean =>
+    node !== state.self.node && reportOn(facts, membership, resource.name, node)?.[0]?.isPrimary === true
+  // In a migration, the two Primaries can be in different data generations. Each reconnect then takes the replica from the other one,
+  // and can make it adopt the older generation, from which DRBD overwrites the newer.
+  const isContested = (peer: string): boolean =>
+    connectionTo(resource, peer)?.signals?.closedWhileUp !== undefined && namesOf(membership).unfenced.some(isOtherPrimary)
   const isNeeded = (peer: string): boolean =>
-    isFrozenClient && isVoter(peer) && isAway(resource, peer) && mayBeRead(facts, membership, resource, peer as NodeId)
+    isFrozenClient &&
+    isVoter(peer) &&
+    isAway(resource, peer) &&
+    mayBeRead(facts, membership, resource, peer as NodeId) &&
+    !isContested(peer)
   return setOf(closed.filter((peer) => wasLeft(peer) || isNeeded(peer) || isBack(peer) || (isBack(state.self.node) && isVoter(peer))))
 }
 
