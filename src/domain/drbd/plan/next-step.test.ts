@@ -63,9 +63,11 @@ test('a frozen diskless writer reopens a connection that DRBD has closed, but no
     const reports = Object.entries(said).reduce((known, [node, entry]) => {
       const entries = [{ ...entry, resource: resource.name }]
       const report = { kind: 'storage-report', epoch: first.epoch, sequence: 1, page: 0, pages: 1, entries } as const
-      return withPage(known, { ...memberOf(first, node), life: '1' }, report, facts.nowMs)
+      // The other Primary's agent has been silent for a minute.
+      return withPage(known, { ...memberOf(first, node), life: '1' }, report, node === 'b2' ? 0 : facts.nowMs)
     }, NO_REPORTS)
-    return planned({ ...facts, reports }, resource).split(' ')[0]
+    const refusals = new Map([['b1', { count: 1, sinceMs: 0, closedAtMs: 0 }]])
+    return planned({ ...facts, reports, refusals, copies: { mayCopyInFull: () => false } }, resource).split(' ')[0]
   }
   // A failed handshake is retried, because the satellites allow two Primaries at different times.
   expect([stepOf(false, 1), stepOf(true, 1), stepOf(true, undefined)]).toEqual(['connect', 'done', 'connect'])

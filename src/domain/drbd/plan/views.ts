@@ -230,7 +230,11 @@ export function mayRetry(facts: PlanFacts, membership: Membership, resource: Res
     optionsOf(facts.shown, connection)?.allowTwoPrimaries !== true &&
     end?.isOwnUpToDate !== false &&
     (isComplete(resource) || end?.isPrimary !== true || (hasDisk(resource, 'Outdated') && !end.isFrozen))
-  const isLeftToDrbd = targetState(view, peer) === 'unchanged' && !view.held.has(peer) && !view.tried.has(peer)
+  const isLeftToDrbd =
+    targetState(view, peer) === 'unchanged' &&
+    !view.held.has(peer) &&
+    !view.tried.has(peer) &&
+    !isContested(facts, membership, resource, peer)
   return isLeftToDrbd && !mayBeSplit && mayBeRead(facts, membership, resource, peer as NodeId)
 }
 
@@ -373,19 +377,22 @@ function returningPeers(facts: PlanFacts, membership: Membership, resource: Reso
   const isVoter = (node: string): boolean => isVoterIn(membership, node)
   const wasLeft = (peer: string): boolean => saved.left?.has(peer) === true && !hasConsented(state)
   const isFrozenClient = role === 'Primary' && isDiskless(resource) && suspended.fencing
-  const isOtherPrimary = (node: string): boolean =>
-    node !== state.self.node && reportOn(facts, membership, resource.name, node)?.[0]?.isPrimary === true
-  // In a migration, the two Primaries can be in different data generations. Each reconnect then takes the replica from the other one,
-  // and can make it adopt the older generation, from which DRBD overwrites the newer.
-  const isContested = (peer: string): boolean =>
-    connectionTo(resource, peer)?.signals?.closedWhileUp !== undefined && namesOf(membership).unfenced.some(isOtherPrimary)
   const isNeeded = (peer: string): boolean =>
-    isFrozenClient &&
-    isVoter(peer) &&
-    isAway(resource, peer) &&
-    mayBeRead(facts, membership, resource, peer as NodeId) &&
-    !isContested(peer)
-  return setOf(closed.filter((peer) => wasLeft(peer) || isNeeded(peer) || isBack(peer) || (isBack(state.self.node) && isVoter(peer))))
+    isFrozenClient && isVoter(peer) && isAway(resource, peer) && mayBeRead(facts, membership, resource, peer as NodeId)
+  const isWanted = (peer: string): boolean => isNeeded(peer) || isBack(peer) || (isBack(state.self.node) && isVoter(peer))
+  return setOf(closed.filter((peer) => wasLeft(peer) || (isWanted(peer) && !isContested(facts, membership, resource, peer))))
+}
+
+/**
+ * Whether DRBD has closed this connection of a diskless Primary during a migration. The two Primaries can be in different data generations.
+ * Each reconnect then takes the replica from the other one, and can give it the older generation, from which DRBD overwrites the newer.
+ */
+function isContested({ state, reports }: PlanFacts, membership: Membership, resource: Resource, peer: string): boolean {
+  if (resource.role !== 'Primary' || !isDiskless(resource) || connectionTo(resource, peer)?.signals?.closedWhileUp === undefined)
+    return false
+  // A report of any age counts, until that node is fenced.
+  const isPrimary = (node: NodeId): boolean => entriesFor(reports.complete.get(node)?.entries, resource.name)[0]?.isPrimary === true
+  return namesOf(membership).unfenced.some((node) => node !== state.self.node && isPrimary(node))
 }
 
 /**

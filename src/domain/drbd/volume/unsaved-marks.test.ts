@@ -36,6 +36,12 @@ describe('marks may be unsaved', () => {
     expect([TARGET, {}, AWAY].map(isOnlySource)).toEqual([true, undefined, undefined])
   })
 
+  test('for a resync target that is lost with the writer, which may become the newest', () => {
+    const resource = volumeWith({ b1: { ...marked, peerDiskState: 'Inconsistent' }, a2: LOST_WRITER })
+    const reading = repairReading('a1', resource, { previous: volumeWith({ b1: TARGET, a2: WRITER }) })
+    expect(nextUnsavedMarks({}, reading, undefined)).toEqual({ unsavedMarks: B1, isOnlySource: undefined })
+  })
+
   test('until the replica or a writer is back', () => {
     const after = (b1: End, a2: End) =>
       nextUnsavedMarks({ unsavedMarks: B1 }, repairReading('a1', volumeWith({ b1, a2 })), undefined).unsavedMarks

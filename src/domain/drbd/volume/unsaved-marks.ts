@@ -47,12 +47,17 @@ export function nextUnsavedMarks(
   if (before.unsavedMarks) return record(before.unsavedMarks, before.isOnlySource === true)
   if (!previous?.connections.some((one) => isWriterWithoutDisk(one) && isAway(one.peer))) return NONE
   const replicas = previous.connections.filter((one) => !isDisklessPeer(one) && !hasDisk(one, 'Diskless'))
-  const isOnlySource = replicas.every((one) => (one.connectionState === 'Connected' ? isIncompletePeer(one) : isTakenOver(one.peer)))
+  const others = replicas.filter((one) => !isIncompletePeer(one))
+  if (others.length > 0 && others.every(({ peer, connectionState }) => connectionState !== 'Connected' && isTakenOver(peer)))
+    return record(
+      others.map(({ peer }) => peer),
+      true,
+    )
   // Otherwise the writer was frozen, and none of those writes was acknowledged.
   const wasWrittenWithout = (one: Connection | undefined): boolean =>
     one !== undefined && markedKib(one) > 0 && (isKnownBehind(one) || !isFreezing(shown, one))
   const peers = replicas.map(({ peer }) => peer).filter((peer) => isTakenOver(peer) || wasWrittenWithout(connectionTo(resource, peer)))
-  return record(peers, isOnlySource)
+  return record(peers, false)
 }
 
 /**
