@@ -21,6 +21,7 @@ import {
   isDetached,
   isDiskless,
   isDisklessPeer,
+  isFrozenClient,
   isIncompletePeer,
   markedKib,
   type Resource,
@@ -371,14 +372,12 @@ function mayBeRead(facts: PlanFacts, membership: Membership, resource: Resource,
  */
 function returningPeers(facts: PlanFacts, membership: Membership, resource: Resource): ReadonlySet<string> {
   const { state, saved } = facts
-  const { role, suspended, connections } = resource
-  const closed = connections.filter(({ connectionState }) => connectionState === 'StandAlone').map(({ peer }) => peer)
+  const closed = resource.connections.filter(({ connectionState }) => connectionState === 'StandAlone').map(({ peer }) => peer)
   const isBack = (node: string): boolean => memberOf(membership, node as NodeId)?.standing === 'observing'
   const isVoter = (node: string): boolean => isVoterIn(membership, node)
   const wasLeft = (peer: string): boolean => saved.left?.has(peer) === true && !hasConsented(state)
-  const isFrozenClient = role === 'Primary' && isDiskless(resource) && suspended.fencing
   const isNeeded = (peer: string): boolean =>
-    isFrozenClient && isVoter(peer) && isAway(resource, peer) && mayBeRead(facts, membership, resource, peer as NodeId)
+    isFrozenClient(resource) && isVoter(peer) && isAway(resource, peer) && mayBeRead(facts, membership, resource, peer as NodeId)
   const isWanted = (peer: string): boolean => isNeeded(peer) || isBack(peer) || (isBack(state.self.node) && isVoter(peer))
   return setOf(closed.filter((peer) => wasLeft(peer) || (isWanted(peer) && !isContested(facts, membership, resource, peer))))
 }
