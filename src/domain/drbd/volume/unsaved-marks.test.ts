@@ -54,7 +54,7 @@ describe('after a reboot has erased them', () => {
     nextLostMarks(B1, repairReading('a1', volumeWith(ends, own)))
   const [needsCopy, isOpen, needsNothing] = [{ lacking: ['b1'] }, { lostMarks: B1, lacking: [] }, { lacking: [] }]
 
-  test('a replica needs a full copy when DRBD resyncs it from here, however briefly', () => {
+  test('a replica needs a full copy when DRBD resyncs it from here, even between two readings', () => {
     expect([next({ b1: AWAY }), next({ b1: TARGET }), next({ b1: { signals: { resyncedTo: 1 } } })]).toEqual([isOpen, needsCopy, needsCopy])
   })
 

@@ -27,7 +27,7 @@ export interface UnsavedMarks {
   readonly unsavedMarks?: ReadonlySet<string> | undefined
   /** They are fenced, and no other replica can resync them. So the state file opens with them accused after a reboot. */
   readonly isOnlySource?: true | undefined
-  /** Otherwise it opens with them here. See `nextLostMarks`. */
+  /** The replicas whose unsaved marks a reboot has erased, if this was not their only source. See `nextLostMarks`. */
   readonly lostMarks?: ReadonlySet<string> | undefined
 }
 
@@ -53,7 +53,7 @@ export function nextUnsavedMarks(
       others.map(({ peer }) => peer),
       true,
     )
-  // Otherwise the writer was frozen, and none of those writes was acknowledged.
+  // If the writer froze for that replica, it had none of those writes acknowledged.
   const wasWrittenWithout = (one: Connection | undefined): boolean =>
     one !== undefined && markedKib(one) > 0 && (isKnownBehind(one) || !isFreezing(shown, one))
   const peers = replicas.map(({ peer }) => peer).filter((peer) => isTakenOver(peer) || wasWrittenWithout(connectionTo(resource, peer)))

@@ -154,7 +154,7 @@ export function loseEnd(mesh: Mesh, side: MeshSide, end: MeshEnd, events: Pick<M
 /** Two replicas of one generation clear their marks when one of them loses the writer, or one overwrites the other. */
 function loseWriter(mesh: Mesh, side: MeshSide, writer: MeshSide | undefined): void {
   side.hasPendingWrite = false
-  // Seen on DRBD 9.3.3: it marks a diskless writer's recent writes for every absent replica, even for one that has them.
+  // By DRBD's source, it marks a diskless writer's recent writes for every absent replica, even for one that has them.
   const wasBusy = mesh.hasReconnectRaces === true && side.part === 'replica' && writer?.part !== 'replica' && writer?.hasWritten !== false
   if (wasBusy || side.unsharedWrite === 'marked') for (const end of absentReplicas(mesh, side)) end.marks ||= 1
   const isSource = side.disk === 'UpToDate' && !side.isPrimary
