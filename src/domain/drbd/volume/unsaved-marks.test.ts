@@ -42,6 +42,13 @@ describe('marks may be unsaved', () => {
     expect(nextUnsavedMarks({}, reading, undefined)).toEqual({ unsavedMarks: B1, isOnlySource: undefined })
   })
 
+  test('for such a target beside a fenced replica', () => {
+    const resource = volumeWith({ b1: AWAY, b2: { ...marked, peerDiskState: 'Inconsistent' }, a2: LOST_WRITER })
+    const previous = volumeWith({ b1: AWAY, b2: TARGET, a2: WRITER })
+    const reading = repairReading('a1', resource, { previous, isTakenOver: (peer) => peer === 'b1' })
+    expect(nextUnsavedMarks({}, reading, undefined)).toEqual({ unsavedMarks: new Set(['b1', 'b2']), isOnlySource: undefined })
+  })
+
   test('until the replica or a writer is back', () => {
     const after = (b1: End, a2: End) =>
       nextUnsavedMarks({ unsavedMarks: B1 }, repairReading('a1', volumeWith({ b1, a2 })), undefined).unsavedMarks

@@ -48,7 +48,9 @@ export function nextUnsavedMarks(
   if (!previous?.connections.some((one) => isWriterWithoutDisk(one) && isAway(one.peer))) return NONE
   const replicas = previous.connections.filter((one) => !isDisklessPeer(one) && !hasDisk(one, 'Diskless'))
   const others = replicas.filter((one) => !isIncompletePeer(one))
-  if (others.length > 0 && others.every(({ peer, connectionState }) => connectionState !== 'Connected' && isTakenOver(peer)))
+  const isTargetLost = replicas.some((one) => isIncompletePeer(one) && isAway(one.peer))
+  const isFenced = ({ peer, connectionState }: Connection): boolean => connectionState !== 'Connected' && isTakenOver(peer)
+  if (others.length > 0 && others.every(isFenced) && !isTargetLost)
     return record(
       others.map(({ peer }) => peer),
       true,
