@@ -189,9 +189,6 @@ export class DrbdInputError extends Error {
 export const byVolume = (a: { readonly volume: number }, b: { readonly volume: number }): number => a.volume - b.volume
 export const byPeerNodeId = (a: Connection, b: Connection): number => a.peerNodeId - b.peerNodeId
 
-export const isFrozenClient = (resource: Resource): boolean =>
-  resource.role === 'Primary' && isDiskless(resource) && resource.suspended.fencing
-
 /** Replication of this volume reaches the peer's disk now, and that disk is as good as ours. */
 export const isConnectedUpToDate = ({ connectionState, volumes }: Connection): boolean =>
   connectionState === 'Connected' &&

@@ -54,25 +54,6 @@ test('a writer that lost its tie-breaker is thawed only after the replica has ou
   expect(planned(planFactsOf(first, kept), frozen)).toBe('wait')
 })
 
-test('a frozen diskless writer reopens a connection that DRBD has closed, but not beside a second Primary', () => {
-  const stepOf = (isPrimary: boolean, closedWhileUp: number | undefined) => {
-    const b1: End = { ...AWAY, connectionState: 'StandAlone', signals: { closedWhileUp } }
-    const resource = volumeWith({ b1 }, { role: 'Primary', disk: 'Diskless', isFrozen: true })
-    const facts = { ...planFactsOf(first, keptAfter(resource)), currentReplicas: () => new Set(['b1']) }
-    const said = { b1: storageEntry('a1', { isConnected: false }), b2: storageEntry('b1', { isClient: true, isPrimary }) }
-    const reports = Object.entries(said).reduce((known, [node, entry]) => {
-      const entries = [{ ...entry, resource: resource.name }]
-      const report = { kind: 'storage-report', epoch: first.epoch, sequence: 1, page: 0, pages: 1, entries } as const
-      // The other Primary's agent has been silent for a minute.
-      return withPage(known, { ...memberOf(first, node), life: '1' }, report, node === 'b2' ? 0 : facts.nowMs)
-    }, NO_REPORTS)
-    const refusals = new Map([['b1', { count: 1, sinceMs: 0, closedAtMs: 0 }]])
-    return planned({ ...facts, reports, refusals, copies: { mayCopyInFull: () => false } }, resource).split(' ')[0]
-  }
-  // A failed handshake is retried, because the satellites allow two Primaries at different times.
-  expect([stepOf(false, 1), stepOf(true, 1), stepOf(true, undefined)]).toEqual(['connect', 'done', 'connect'])
-})
-
 test('a writer is not thawed if an event shows the loss of its replica before a reading does', () => {
   const facts = { ...planFactsOf(first, keptAfter(writer, frozen)), nowMs: 10_000 }
   const kindAfter = (atMs: number) =>
@@ -220,7 +201,7 @@ test('a takeover thaws its writer only after the other replica has outlasted a p
   expect([2_900, 60_000].map((nowMs) => planned({ ...facts, nowMs }, cut))).toEqual(['wait', 'resume-io 1000'])
 })
 
-test('a resync target with stranded writes is demoted once its pods are killed, and not before', () => {
+test('a Primary is demoted by force once its pods are killed, and not before', () => {
   const stranded = { ...volumeWith({ b1: AWAY }, { role: 'Primary', disk: 'Inconsistent' }), hasStrandedRequests: true as const }
   const facts = planFactsOf(first, keptAfter(stranded))
   expect([planned({ ...facts, isKilled: true }, stranded), planned(facts, stranded)]).toEqual([

@@ -21,7 +21,6 @@ import {
   isDetached,
   isDiskless,
   isDisklessPeer,
-  isFrozenClient,
   isIncompletePeer,
   markedKib,
   type Resource,
@@ -91,7 +90,7 @@ export interface PlanFacts {
   readonly ordered: ReadonlySet<string>
   /** Whether the connection that this agent ordered has come up since, even if it is lost again. */
   readonly hasConnected?: (peer: string) => boolean
-  /** This agent has killed the volume's pods, and their writes still wait (frozen-writers.ts). */
+  /** This agent has killed the volume's pods, and cannot wait until they close it. */
   readonly isKilled: boolean
   /** See consistent-source.ts. */
   readonly promotedTargets?: readonly string[]
@@ -231,11 +230,7 @@ export function mayRetry(facts: PlanFacts, membership: Membership, resource: Res
     optionsOf(facts.shown, connection)?.allowTwoPrimaries !== true &&
     end?.isOwnUpToDate !== false &&
     (isComplete(resource) || end?.isPrimary !== true || (hasDisk(resource, 'Outdated') && !end.isFrozen))
-  const isLeftToDrbd =
-    targetState(view, peer) === 'unchanged' &&
-    !view.held.has(peer) &&
-    !view.tried.has(peer) &&
-    !isContested(facts, membership, resource, peer)
+  const isLeftToDrbd = targetState(view, peer) === 'unchanged' && !view.held.has(peer) && !view.tried.has(peer)
   return isLeftToDrbd && !mayBeSplit && mayBeRead(facts, membership, resource, peer as NodeId)
 }
 
@@ -376,22 +371,10 @@ function returningPeers(facts: PlanFacts, membership: Membership, resource: Reso
   const isBack = (node: string): boolean => memberOf(membership, node as NodeId)?.standing === 'observing'
   const isVoter = (node: string): boolean => isVoterIn(membership, node)
   const wasLeft = (peer: string): boolean => saved.left?.has(peer) === true && !hasConsented(state)
+  const isFrozenClient = resource.role === 'Primary' && isDiskless(resource) && resource.suspended.fencing
   const isNeeded = (peer: string): boolean =>
-    isFrozenClient(resource) && isVoter(peer) && isAway(resource, peer) && mayBeRead(facts, membership, resource, peer as NodeId)
-  const isWanted = (peer: string): boolean => isNeeded(peer) || isBack(peer) || (isBack(state.self.node) && isVoter(peer))
-  return setOf(closed.filter((peer) => wasLeft(peer) || (isWanted(peer) && !isContested(facts, membership, resource, peer))))
-}
-
-/**
- * Whether DRBD has closed this connection of a diskless Primary during a migration. The two Primaries can be in different data generations.
- * Each reconnect then takes the replica from the other one, and can give it the older generation, from which DRBD overwrites the newer.
- */
-function isContested({ state, reports }: PlanFacts, membership: Membership, resource: Resource, peer: string): boolean {
-  if (resource.role !== 'Primary' || !isDiskless(resource) || connectionTo(resource, peer)?.signals?.closedWhileUp === undefined)
-    return false
-  // A report of any age counts, until that node is fenced.
-  const isPrimary = (node: NodeId): boolean => entriesFor(reports.complete.get(node)?.entries, resource.name)[0]?.isPrimary === true
-  return namesOf(membership).unfenced.some((node) => node !== state.self.node && isPrimary(node))
+    isFrozenClient && isVoter(peer) && isAway(resource, peer) && mayBeRead(facts, membership, resource, peer as NodeId)
+  return setOf(closed.filter((peer) => wasLeft(peer) || isNeeded(peer) || isBack(peer) || (isBack(state.self.node) && isVoter(peer))))
 }
 
 /**

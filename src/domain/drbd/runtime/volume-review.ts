@@ -4,7 +4,7 @@ import type { NodeId } from '../../../consensus/protocol/ids.ts'
 import { memberOf, type Membership } from '../../../consensus/protocol/membership.ts'
 import { nodeProof } from '../../../consensus/protocol/proof.ts'
 import type { YesOrNo } from '../../../consensus/protocol/reasons.ts'
-import { entriesFor, type StorageEntry } from '../../../consensus/wire/storage-report.ts'
+import { type CompleteReport, entriesFor, type StorageEntry } from '../../../consensus/wire/storage-report.ts'
 import type { Env } from '../../env.ts'
 import type { KnownDrbd } from '../adapter/drbdsetup.ts'
 import { type FreezeJudgement, isFreezing, judgeFreezeMode } from '../volume/freeze-mode.ts'
@@ -13,6 +13,7 @@ import { nextHeldWrite } from '../volume/hanging-writes.ts'
 import { isSameMemory, remember } from '../volume/memory.ts'
 import { type Connection, isAllConnected, isSameData, resyncTargets } from '../model.ts'
 import { keepStatements, steadyAfter } from '../volume/freeze-statements.ts'
+import { nextMigrationTarget } from '../volume/migration-target.ts'
 import { nextRefusals } from '../volume/refusals.ts'
 import { FORMAT_WITH_DISK_FLAGS, ownEntries } from '../volume/report.ts'
 import { NO_STATEMENTS, peerStatements } from '../site/reports.ts'
@@ -76,6 +77,8 @@ export class VolumeReview {
   writer(volume: UpVolume): void {
     const { resource, shown, saved } = volume
     volume.kill = nextKill(volume.kill, resource)
+    const reportedPrimaries = (): readonly string[] => this.#reportedPrimaries(volume.name)
+    volume.migrationTarget = nextMigrationTarget(volume.migrationTarget, { resource, memory: saved.memory, reportedPrimaries })
     if (!saved.frozen && (resource.role !== 'Primary' || isAllConnected(resource))) return
     const { volumes } = this.#options
     const mayContinueWithout = (peer: string): boolean => this.#mayContinueWithout(volume, peer)
@@ -272,7 +275,7 @@ export class VolumeReview {
       hasConnected: (peer) => volume.hasConnected(peer),
       promotedTargets: volume.promotedTargets,
       isNewGenerationDue: volume.newGeneration?.isDue === true,
-      isKilled: volume.kill === 'done',
+      isKilled: volume.needsDemotion,
       hasFirewall: hasFirewall(host.facts()),
       hasFailed: volume.failure !== undefined,
     }
@@ -284,6 +287,13 @@ export class VolumeReview {
 
   #membership(): Membership | undefined {
     return this.#options.state().durable.membership
+  }
+
+  #reportedPrimaries(resource: string): readonly string[] {
+    const { peers, state, nowMs } = this.#options
+    const isPrimary = ({ entries, receivedAtMs }: CompleteReport): boolean =>
+      nowMs() - receivedAtMs <= REPORT_AGE_MS && entriesFor(entries, resource)[0]?.isPrimary === true
+    return [...peers.last].flatMap(([node, report]) => (isPrimary(report) && !state().epoch.fences.has(node) ? [node] : []))
   }
 
   #mayContinueWithout({ step, isDone }: Volume, peer: string): boolean {

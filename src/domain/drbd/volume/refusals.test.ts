@@ -35,14 +35,6 @@ test('the connection to a resync target is tried again although it was closed wh
   expect(isRetried(after([{ ...CLOSED, peerDiskState: 'Inconsistent', signals: { closedWhileUp: 1 } }]), 5_000)).toBe(true)
 })
 
-test('a connection that was closed while it was up counts as refused on a frozen diskless writer', () => {
-  const countOn = (isFrozen: boolean) => {
-    const resource = volumeWith({ b1: { ...CLOSED, signals: { closedWhileUp: 1 } } }, { role: 'Primary', disk: 'Diskless', isFrozen })
-    return nextRefusals(new Map(), resource, () => true, 0).size
-  }
-  expect([countOn(true), countOn(false)]).toEqual([1, 0])
-})
-
 test('an alarm begins 30 s after the first refusal, and lasts until the connection is up', () => {
   const kinds = (nowMs: number, ...ends: readonly End[]) => {
     const facts = { living: new Set(['b1']), self: 'a1', mayRepair: true, nowMs }

@@ -4,7 +4,7 @@
  * DRBD never tries such a connection again, although the cause often passes: during a migration, the satellites change
  * `allow-two-primaries` at different times.
  */
-import { type Connection, hasDisk, isFrozenClient, type Resource } from '../model.ts'
+import { type Connection, hasDisk, type Resource } from '../model.ts'
 import { CONNECT_RETRY_MS, MAX_CONNECT_RETRY_MS, REFUSED_AFTER_MS } from '../times.ts'
 
 /** None of this is saved. */
@@ -19,13 +19,12 @@ export interface Refusal {
 export type Refusals = ReadonlyMap<string, Refusal>
 
 /** @param isWanted no agent keeps that connection down */
-export function nextRefusals(before: Refusals, resource: Resource, isWanted: (one: Connection) => boolean, nowMs: number): Refusals {
+export function nextRefusals(before: Refusals, { connections }: Resource, isWanted: (one: Connection) => boolean, nowMs: number): Refusals {
   const refusals = new Map<string, Refusal>()
-  for (const connection of resource.connections) {
+  for (const connection of connections) {
     const { peer, connectionState, signals, isBeingSetUp } = connection
-    // No event tells an operator's disconnect from the one with which DRBD aborts a resync after a promotion, or drops a diskless
-    // writer's last replica because that is no longer UpToDate.
-    const isClosedOnPurpose = signals?.closedWhileUp !== undefined && !hasDisk(connection, 'Inconsistent') && !isFrozenClient(resource)
+    // No event tells an operator's disconnect from the one with which DRBD aborts a resync after a promotion.
+    const isClosedOnPurpose = signals?.closedWhileUp !== undefined && !hasDisk(connection, 'Inconsistent')
     if (connectionState === 'Connected' || isClosedOnPurpose || isBeingSetUp || !isWanted(connection)) continue
     const { count = 0, sinceMs = nowMs, closedAtMs } = before.get(peer) ?? {}
     if (connectionState === 'StandAlone')
