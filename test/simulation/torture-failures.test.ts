@@ -4,7 +4,6 @@ import { checkReads } from '../../src/testbed/sim/observer/repairs.ts'
 import { bindPod } from '../../src/testbed/sim/world/api.ts'
 import { loseEnd } from '../../src/testbed/sim/world/mesh-kernel.ts'
 import {
-  closeMesh,
   endTo,
   hasGap,
   isReadByWriter,
@@ -12,14 +11,13 @@ import {
   type MeshEnd,
   type MeshSide,
   meshSideOn,
-  openMesh,
   signalOn,
 } from '../../src/testbed/sim/world/mesh.ts'
 import { contains } from '../../src/testbed/sim/world/writes.ts'
 import { Site, type SitePlan } from '../bench/site-life/site.ts'
 
 const HOUR_MS = 3_600_000
-const [A1, A2, B1] = [0, 1, 2]
+const [A1, A2, B1, B2] = [0, 1, 2, 3]
 
 async function siteOf(change: Partial<SitePlan> = {}): Promise<Site> {
   const volumes = Array.from({ length: 6 }, () => ({ home: 'a2', replicas: ['a1', 'b1'] }))
@@ -132,18 +130,54 @@ test('replicas differ in a write that was never acknowledged after a blackout du
   expect(site.harm([])).toMatchObject({ violations: [], down: 0 })
 })
 
-test('a VM stays frozen after a short cut until its migration to a node with a replica ends', async () => {
-  const site = await siteOf({ volumes: [{ home: 'a1', replicas: ['a2', 'b1'] }] })
+/** The source loses a replica for a moment while the diskless target is cut off. */
+async function afterMissedGeneration(isAgentRestarted: boolean): Promise<Site> {
+  const site = await siteOf({ volumes: [{ home: 'b2', replicas: ['a1', 'b1'] }] })
   const [volume] = site.world.volumes as [Mesh]
-  // A simulated migration does not wait for a frozen source, so this test opens the target itself.
-  volume.isMigrating = true
-  await site.wait(2_000)
-  openMesh(volume, A2)
+  site.apply({ kind: 'migrate', vm: 0, to: 'a2', forMs: 40_000 })
+  await site.wait(3_000)
+  if (isAgentRestarted) site.apply({ kind: 'crash', target: 'a2', backMs: 500 })
+  await site.wait(5_000)
+  site.beginEvent()
+  await cutStorage(site, 'a2', 'a1', 0)
+  await cutStorage(site, 'a2', 'b1', 3_000)
+  const source = meshSideOn(volume, B2) as MeshSide
+  loseEnd(volume, source, endTo(source, A1) as MeshEnd, { frozen: () => {} })
+  await site.wait(8_000)
+  site.apply({ kind: 'heal' })
+  await site.wait(40_000)
+  return site
+}
+
+test('a migration whose target misses a data generation is aborted, and loses no write', async () => {
+  const site = await afterMissedGeneration(false)
+  expect([site.writers, site.suspects, site.harm([])]).toMatchObject([['b2'], [], { violations: [], killed: 0 }])
+})
+
+test("such a migration loses a write if the target's agent has restarted", async () => {
+  const site = await afterMissedGeneration(true)
+  expect(site.harm([]).violations[0]).toMatch(/^lost-write/)
+})
+
+test('a VM resumes after a short cut during its migration to a node with a replica', async () => {
+  const site = await siteOf({ volumes: [{ home: 'a1', replicas: ['a2', 'b1'] }] })
+  site.apply({ kind: 'migrate', vm: 0, to: 'a2', forMs: 120_000 })
+  await site.wait(3_000)
+  site.beginEvent()
   await cutStorage(site, 'a', 'b', 3_000)
   site.apply({ kind: 'heal' })
-  await site.wait(60_000)
-  const during = site.writers
-  closeMesh(volume, A2)
   await site.wait(20_000)
-  expect([during, site.writers]).toEqual([[undefined], ['a1']])
+  expect([site.writers, site.harm([])]).toMatchObject([['a1'], { violations: [], killed: 0 }])
+})
+
+test('a VM that has just migrated survives a short cut', async () => {
+  const site = await siteOf({ volumes: [{ home: 'b2', replicas: ['a1', 'b1'] }] })
+  site.apply({ kind: 'migrate', vm: 0, to: 'a2', forMs: 2_000 })
+  await site.waitUntil(() => site.writers[0] === 'a2', 10_000)
+  await site.wait(1_000)
+  site.beginEvent()
+  await cutStorage(site, 'a', 'b', 3_000)
+  site.apply({ kind: 'heal' })
+  await site.wait(20_000)
+  expect([site.writers, site.harm([])]).toMatchObject([['a2'], { violations: [], killed: 0 }])
 })

@@ -102,7 +102,7 @@ export function applyFault(world: World, fault: Fault, at: SimNode | undefined):
     case 'type-confirm-dead':
       return actAsOperator(world, fault, at)
     case 'migrate':
-      return migrate(world, fault.vm, fault.to === undefined ? undefined : targetNodes(world, fault.to, at)[0])
+      return migrate(world, fault.vm, fault.to === undefined ? undefined : targetNodes(world, fault.to, at)[0], fault.forMs)
     case 'rebuild':
       for (const node of targetNodes(world, fault.target, at)) rebuildReplicas(world, node, fault)
       return

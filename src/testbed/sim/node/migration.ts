@@ -12,8 +12,8 @@ import { forget, kill, setCopy } from './workloads.ts'
 const OPEN_TIMEOUT_MS = 30_000
 const OPEN_RETRY_MS = 500
 
-/** The migration is aborted if either node, the link or the API server fails. */
-export function migrate(world: World, vm: number, to: SimNode | undefined): void {
+/** The migration is aborted if either node, the link or the API server fails. @param forMs how long both nodes are Primary */
+export function migrate(world: World, vm: number, to: SimNode | undefined, forMs?: number): void {
   if (isSingleNodeVm(world, vm)) return
   const disks = disksOf(world, vm)
   const source = world.nodes[world.api.placement[vm] ?? -1]
@@ -41,7 +41,7 @@ export function migrate(world: World, vm: number, to: SimNode | undefined): void
       return finish(world, source, incoming, false)
     if (!disks.every((disk) => mayOpenMesh(disk, target.index))) return world.timeline.in(OPEN_RETRY_MS, openDisks)
     for (const disk of disks) openMesh(disk, target.index)
-    world.timeline.in(world.random.between(800, 3_000), () => finish(world, source, incoming, isPossible()))
+    world.timeline.in(forMs ?? world.random.between(800, 3_000), () => finish(world, source, incoming, isPossible()))
   }
   openDisks()
 }

@@ -199,7 +199,7 @@ export type Fault =
   /** In worlds with an `array`. */
   | { readonly kind: 'host'; readonly target: string; readonly how: 'lose-array' | 'suspend' | 'soft-reboot'; readonly forMs: number }
   /** By default to the node of another replica, and only if all are in sync. */
-  | { readonly kind: 'migrate'; readonly vm: number; readonly to?: string | undefined }
+  | { readonly kind: 'migrate'; readonly vm: number; readonly to?: string | undefined; readonly forMs?: number }
   /** An operator creates a new replica in the same room for each one of a fenced node. `isNodeLost`: after `linstor node lost`. */
   | { readonly kind: 'rebuild'; readonly target: string; readonly isNodeLost?: boolean | undefined }
   /**

@@ -139,8 +139,9 @@ export function loseEnd(mesh: Mesh, side: MeshSide, end: MeshEnd, events: Pick<M
   if (side.resyncsFrom === end.peer) side.resyncsFrom = undefined
   // Only a writer that still has data starts a new generation.
   if (side.leftOut !== undefined && feedOf(mesh, side) !== undefined) side.leftOut = undefined
-  if (!side.isPrimary || !end.isLocked || end.isPeerOutdated) return
   const isOfReplica = meshSideOn(mesh, end.peer)?.part === 'replica'
+  if (side.isPrimary && isOfReplica) for (const other of mesh.sides) if (other !== side && other.isPrimary) other.mayMissGeneration = true
+  if (!side.isPrimary || !end.isLocked || end.isPeerOutdated) return
   const hasOther = side.ends.some((one) => one.connection === 'Connected' && looksUpToDate(meshSideOn(mesh, one.peer)))
   if (mesh.hasReconnectRaces === true && side.part !== 'replica' && isOfReplica && hasOther && side.newGeneration !== 'lost')
     side.newGeneration = 'due'
@@ -205,6 +206,7 @@ function meet(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): void {
     mesh.changes += 1
     return
   }
+  if (passesOnOldGeneration(mesh, a, b) || passesOnOldGeneration(mesh, b, a)) return
   const isOfDisks = a.disk !== 'Diskless' && b.disk !== 'Diskless'
   if (isOfDisks ? !joinDisks(mesh, a, b, events) : !fits(mesh, a, b) || !fits(mesh, b, a)) return
   mesh.changes += 1
@@ -266,6 +268,28 @@ function reconcile(mesh: Mesh, side: MeshSide, other: MeshSide, events: MeshEven
   if (lost?.isPeerPrimary !== true || lost.connection === 'Connected' || !events.isReconciled()) return
   side.disk = 'Outdated'
   side.isLeftOutdated = true
+}
+
+/**
+ * Seen on DRBD 9.3.3: a diskless Primary that has missed a generation of the other Primary overlooks that when it reconnects. The replica
+ * takes the older generation for a new one, and is Consistent for a moment. The Primary then closes the connection.
+ */
+function passesOnOldGeneration(mesh: Mesh, stale: MeshSide, replica: MeshSide): boolean {
+  const end = endTo(stale, replica.node)
+  if (mesh.hasReconnectRaces !== true || stale.mayMissGeneration !== true || stale.disk !== 'Diskless' || !end?.losses) return false
+  const isBehind = replica.disk === 'UpToDate' && replica.claim !== stale.claim && contains(replica.claim, stale.claim)
+  if (!isBehind || !linkedPeers(mesh, replica).some(({ isPrimary, part }) => isPrimary && part !== 'replica')) return false
+  replica.missesNextWrite = replica.isTakenForNewest = true
+  end.connection = 'StandAlone'
+  signalOn(mesh, stale, end, 'closedWhileUp')
+  return true
+}
+
+function overwriteOthers(mesh: Mesh, source: MeshSide): void {
+  source.isTakenForNewest = false
+  for (const peer of linkedPeers(mesh, source))
+    if (peer.disk === 'UpToDate') Object.assign(peer, { disk: 'Inconsistent', syncSource: source.node, syncedAtMs: 0 })
+  mesh.changes += 1
 }
 
 /** Seen on DRBD 9.3.3: the handshake shows a second Primary that this one does not reach, so it should outdate its disk, and cannot. */
@@ -444,6 +468,7 @@ function isNewestOfAll(mesh: Mesh, side: MeshSide): boolean {
 
 function reviewDisk(mesh: Mesh, side: MeshSide, events: MeshEvents): void {
   const before = side.disk
+  if (side.isTakenForNewest === true && side.missesNextWrite !== true && before === 'UpToDate') overwriteOthers(mesh, side)
   changeDisk(mesh, side, events)
   if (side.disk !== before) mesh.changes += 1
   if (before === 'Outdated' && side.disk === 'UpToDate') announceRise(mesh, side)

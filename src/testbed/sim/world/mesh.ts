@@ -130,6 +130,10 @@ export interface MeshSide {
   pausedAtMs?: number | undefined
   /** It has become UpToDate before the writer knew, so the next write misses it. */
   missesNextWrite?: boolean
+  /** The other Primary has lost a replica, and so begins a generation. The model's other writes begin none on real DRBD. */
+  mayMissGeneration?: boolean
+  /** It has the generation of a stale Primary, so DRBD resyncs the other replicas from it after that write. */
+  isTakenForNewest?: boolean
   /** That write then hangs, because this replica never confirms the writer's new generation. */
   holdsNextWrite?: boolean
   /** Seen on DRBD 9.3.3: its resync has ended as Outdated, and it gets no writes until a copy or a reconnect. */
@@ -441,7 +445,7 @@ export function closeMesh(mesh: Mesh, node: number, reaches = (_peer: number): b
   }
   if (side.isPrimary) for (const one of [side, ...linkedPeers(mesh, side)]) signal(mesh, one, 'demoted')
   mesh.changes += 1
-  side.isPrimary = false
+  side.isPrimary = side.mayMissGeneration = false
   side.isFrozen = false
   side.isHanging = false
 }
