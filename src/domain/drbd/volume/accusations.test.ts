@@ -33,6 +33,11 @@ describe('a peer is accused', () => {
     expect(need(marked)).toBe('marks')
   })
 
+  test('also in the first reading after this replica was Consistent, but not after its own resync', () => {
+    const needAfter = (disk: 'Consistent' | 'Inconsistent') => need(marked, { previous: withB1(AWAY, { disk }, { ...WRITER, ...AWAY }) })
+    expect([needAfter('Consistent'), needAfter('Inconsistent')]).toEqual(['marks', undefined])
+  })
+
   test('if it is Consistent and has marks, by a writer or by a new process', () => {
     const [idle, writing] = (['Secondary', 'Primary'] as const).map((role) =>
       volumeWith({ b1: { peerDiskState: 'Consistent', outOfSyncKib: 4 } }, { role }),

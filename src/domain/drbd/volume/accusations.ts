@@ -20,6 +20,7 @@ import {
   type Connection,
   connectionTo,
   hasDisk,
+  isComplete,
   isConnectedUpToDate,
   isDiskless,
   isDisklessPeer,
@@ -219,7 +220,9 @@ const isResynced = (connection: Connection, { previous }: RepairReading): boolea
 function hasGainedMarks(connection: Connection, reading: RepairReading, isAway = false): boolean {
   const { resource, previous } = reading
   const before = previous && connectionTo(previous, connection.peer)
-  if (!before || !hasDisk(previous, 'UpToDate') || !hasDisk(resource, 'UpToDate')) return false
+  if (!before || !hasDisk(resource, 'UpToDate')) return false
+  // A Consistent disk may just have lost the writer. The handshake with a connected peer has erased the marks of that loss.
+  if (!(isAway ? hasDisk(previous, 'UpToDate') : isComplete(previous))) return false
   // A complete resync leaves no mark. One from a third replica can, and only another copy clears those.
   const hasResyncEnded = !isAway && (hasDisk(before, 'Inconsistent') || isResynced(connection, reading))
   if (markedKib(connection) <= (hasResyncEnded ? 0 : markedKib(before))) return false
