@@ -4,6 +4,7 @@ import { checkReads } from '../../src/testbed/sim/observer/repairs.ts'
 import { bindPod } from '../../src/testbed/sim/world/api.ts'
 import { loseEnd } from '../../src/testbed/sim/world/mesh-kernel.ts'
 import {
+  closeMesh,
   endTo,
   hasGap,
   isReadByWriter,
@@ -11,6 +12,7 @@ import {
   type MeshEnd,
   type MeshSide,
   meshSideOn,
+  openMesh,
   signalOn,
 } from '../../src/testbed/sim/world/mesh.ts'
 import { contains } from '../../src/testbed/sim/world/writes.ts'
@@ -159,22 +161,28 @@ test("such a migration loses a write if the target's agent has restarted", async
   expect(site.harm([]).violations[0]).toMatch(/^lost-write/)
 })
 
-test('a VM resumes after a short cut during its migration to a node with a replica', async () => {
+test('a VM stays frozen after a short cut until its migration to a node with a replica ends', async () => {
   const site = await siteOf({ volumes: [{ home: 'a1', replicas: ['a2', 'b1'] }] })
-  site.apply({ kind: 'migrate', vm: 0, to: 'a2', forMs: 120_000 })
-  await site.wait(3_000)
-  site.beginEvent()
+  const [volume] = site.world.volumes as [Mesh]
+  // A simulated migration does not wait for a frozen source, so this test opens the target itself.
+  volume.isMigrating = true
+  await site.wait(2_000)
+  openMesh(volume, A2)
   await cutStorage(site, 'a', 'b', 3_000)
   site.apply({ kind: 'heal' })
+  await site.wait(60_000)
+  const during = site.writers
+  closeMesh(volume, A2)
   await site.wait(20_000)
-  expect([site.writers, site.harm([])]).toMatchObject([['a1'], { violations: [], killed: 0 }])
+  expect([during, site.writers]).toEqual([[undefined], ['a1']])
 })
 
-test('a VM that has just migrated survives a short cut', async () => {
+test('a VM that has just migrated survives a short cut before its former node has reported that', async () => {
   const site = await siteOf({ volumes: [{ home: 'b2', replicas: ['a1', 'b1'] }] })
   site.apply({ kind: 'migrate', vm: 0, to: 'a2', forMs: 2_000 })
+  await site.wait(1_500)
+  site.apply({ kind: 'crash', target: 'b2', backMs: 6_000 })
   await site.waitUntil(() => site.writers[0] === 'a2', 10_000)
-  await site.wait(1_000)
   site.beginEvent()
   await cutStorage(site, 'a', 'b', 3_000)
   site.apply({ kind: 'heal' })

@@ -152,6 +152,8 @@ export interface Resource {
   readonly hasStrandedRequests?: true
   /** Set while it has no disk, and holds a request that waits for no peer: how much it has sent. */
   readonly heldAtKib?: number
+  /** It has no disk, and has sent a write over one of its present connections. */
+  readonly hasWritten?: true
   readonly volumes: readonly Volume[]
   readonly connections: readonly Connection[]
   /** How often events2 reported a local disk as Inconsistent. */

@@ -402,8 +402,8 @@ const stateOf = (resource: Resource | undefined): string | undefined =>
 
 const isSameState = (a: Resource, b: Resource | undefined): boolean => a === b || stateOf(a) === stateOf(b)
 
-/** The same without the requests in flight, which differ in most readings of a busy volume. */
-const settingOf = (resource: Resource): string | undefined => stateOf(resource)?.replaceAll(/,"heldAtKib":\d+/g, '')
+/** The same without what its writes change. The requests in flight differ in most readings of a busy volume. */
+const settingOf = (resource: Resource): string | undefined => stateOf(resource)?.replaceAll(/,"heldAtKib":\d+|,"hasWritten":true/g, '')
 
 const isSameSetting = (a: Resource, b: Resource): boolean => a === b || settingOf(a) === settingOf(b)
 

@@ -29,7 +29,7 @@ describe('the recordings', () => {
       expect(parsed, file).toEqual(parseStatus(text))
       expect(
         parse(
-          text.replace(/("(?:written|sent|lower-pending)": *)/g, (key) => `${key}7`),
+          text.replace(/"(?:written|lower-pending)": *|"sent": *(?=[1-9])/g, (key) => `${key}7`),
           37,
         ),
         file,
@@ -37,6 +37,13 @@ describe('the recordings', () => {
       const changed = text.replace(/("out-of-sync": *)/g, (key) => `${key}7`)
       expect(parse(changed), file).toEqual(parseStatus(changed))
     }
+  })
+
+  test('show the first write of a diskless node', () => {
+    const answer = repeatedStatus()
+    const written = drbdFixture('hanging-write.a2.status').replace('"upper-pending":1', '"upper-pending":0')
+    const texts = [written.replace(/"sent":\d+/g, '"sent":0'), written]
+    expect(texts.map((text) => answer.parse([Buffer.from(text)])[0]?.hasWritten)).toEqual([undefined, true])
   })
 
   test('show a request that waits for no peer, and whether writes still flow', () => {

@@ -25,8 +25,8 @@ export function parseStatus(text: string): readonly Resource[] {
   return refuseTwins('status', 'the resource name', resources, ({ name }) => name).toSorted((a, b) => (a.name < b.name ? -1 : 1))
 }
 
-/** The counters that change with each read or write. The model needs only `sent`, and only while a request is held. */
-const IO_COUNTERS = /"(?:read|written|received|sent|(?:al|bm)-writes|lower-pending|unacked|(?:ap|rs)-in-flight)": *\d+/g
+/** The counters that change with each read or write. The model needs only whether `sent` is 0, and its value while a request is held. */
+const IO_COUNTERS = /"(?:read|written|received|(?:al|bm)-writes|lower-pending|unacked|(?:ap|rs)-in-flight)": *\d+|"sent": *[1-9]\d*/g
 
 /** `parseStatus` for repeated readings. It returns the same list if only counters changed that the model does not need. */
 export const repeatedStatus = (): RepeatedAnswer<readonly Resource[]> =>
@@ -53,6 +53,7 @@ function readResource(json: JsonReader): Resource {
     forceIoFailures: json.has('force-io-failures') && json.boolean('force-io-failures'),
     ...(suspended.noData && total(devices, 'upper-pending') > 0 && { hasStrandedRequests: true }),
     ...(total(diskless, 'upper-pending') > total(peerDevices, 'pending') && { heldAtKib: total(peerDevices, 'sent') }),
+    ...(total(peerDevices, 'sent') > 0 && { hasWritten: true }),
     volumes: volumes.toSorted(byVolume),
     connections: connections.toSorted(byPeerNodeId),
   }

@@ -4,7 +4,7 @@ import type { NodeId } from '../../../consensus/protocol/ids.ts'
 import { memberOf, type Membership } from '../../../consensus/protocol/membership.ts'
 import { nodeProof } from '../../../consensus/protocol/proof.ts'
 import type { YesOrNo } from '../../../consensus/protocol/reasons.ts'
-import { type CompleteReport, entriesFor, type StorageEntry } from '../../../consensus/wire/storage-report.ts'
+import { entriesFor, type StorageEntry } from '../../../consensus/wire/storage-report.ts'
 import type { Env } from '../../env.ts'
 import type { KnownDrbd } from '../adapter/drbdsetup.ts'
 import { type FreezeJudgement, isFreezing, judgeFreezeMode } from '../volume/freeze-mode.ts'
@@ -77,8 +77,8 @@ export class VolumeReview {
   writer(volume: UpVolume): void {
     const { resource, shown, saved } = volume
     volume.kill = nextKill(volume.kill, resource)
-    const reportedPrimaries = (): readonly string[] => this.#reportedPrimaries(volume.name)
-    volume.migrationTarget = nextMigrationTarget(volume.migrationTarget, { resource, memory: saved.memory, reportedPrimaries })
+    const reading = { resource, memory: saved.memory, primaryAgesMs: () => this.#primaryAgesMs(volume.name) }
+    if (!this.#options.state().brakes.isDryRun) volume.migrationTarget = nextMigrationTarget(volume.migrationTarget, reading)
     if (!saved.frozen && (resource.role !== 'Primary' || isAllConnected(resource))) return
     const { volumes } = this.#options
     const mayContinueWithout = (peer: string): boolean => this.#mayContinueWithout(volume, peer)
@@ -289,11 +289,12 @@ export class VolumeReview {
     return this.#options.state().durable.membership
   }
 
-  #reportedPrimaries(resource: string): readonly string[] {
+  #primaryAgesMs(resource: string): ReadonlyMap<string, number> {
     const { peers, state, nowMs } = this.#options
-    const isPrimary = ({ entries, receivedAtMs }: CompleteReport): boolean =>
-      nowMs() - receivedAtMs <= REPORT_AGE_MS && entriesFor(entries, resource)[0]?.isPrimary === true
-    return [...peers.last].flatMap(([node, report]) => (isPrimary(report) && !state().epoch.fences.has(node) ? [node] : []))
+    const primaries = [...peers.last].filter(
+      ([node, { entries }]) => entriesFor(entries, resource)[0]?.isPrimary === true && !state().epoch.fences.has(node),
+    )
+    return new Map(primaries.map(([node, { receivedAtMs }]) => [node, nowMs() - receivedAtMs]))
   }
 
   #mayContinueWithout({ step, isDone }: Volume, peer: string): boolean {

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { AWAY, type End, volumeWith, WRITER } from '../../../../test/support/repair-readings.ts'
+import { AWAY, type End, volumeWith } from '../../../../test/support/repair-readings.ts'
 import { NO_STATEMENTS } from '../site/reports.ts'
 import { remember, type ReplicaMemory } from './memory.ts'
 import { type MigrationTarget, nextMigrationTarget } from './migration-target.ts'
@@ -8,41 +8,58 @@ type Ends = Readonly<Record<string, End>>
 
 const CONNECTED: Ends = { a1: {}, b1: {} }
 const CUT: Ends = { a1: {}, b1: AWAY }
+const TARGET = { source: 'b2' }
 
 const read = (memory: ReplicaMemory, ends: Ends): ReplicaMemory =>
   remember(memory, { resource: volumeWith(ends), readAtMs: 0, mayTrust: true, ...NO_STATEMENTS })
 
-function next(before: MigrationTarget, ends: Ends, { reported = ['b2'], earlier = CONNECTED, isPrimary = true } = {}): MigrationTarget {
-  const memory = read(read(new Map(), CONNECTED), earlier)
-  const resource = volumeWith(ends, { role: isPrimary ? 'Primary' : 'Secondary', disk: 'Diskless' })
-  return nextMigrationTarget(before, { resource, memory, reportedPrimaries: () => reported })
+interface Change {
+  readonly agesMs?: Readonly<Record<string, number>>
+  readonly earlier?: Ends
+  readonly own?: Parameters<typeof volumeWith>[1]
 }
 
-test('a node that becomes Primary beside another Primary is the target of a migration', () => {
-  const shownByDrbd = next('secondary', { ...CONNECTED, b2: WRITER }, { reported: [] })
-  expect([next('secondary', CONNECTED), shownByDrbd]).toEqual(['target', 'target'])
-  expect(next('secondary', CONNECTED, { reported: [] })).toBeUndefined()
+const next = (before: MigrationTarget, ends: Ends, { agesMs = { b2: 1_000 }, earlier = CONNECTED, own }: Change = {}): MigrationTarget =>
+  nextMigrationTarget(before, {
+    resource: volumeWith(ends, { role: 'Primary', disk: 'Diskless', ...own }),
+    memory: read(read(new Map(), CONNECTED), earlier),
+    primaryAgesMs: () => new Map(Object.entries(agesMs)),
+  })
+
+test('a diskless node that becomes Primary beside another Primary is the target of a migration', () => {
+  expect(next('secondary', CONNECTED)).toEqual(TARGET)
+  expect(next('secondary', { a1: {}, b1: { peerRole: 'Primary' } }, { agesMs: {} })).toEqual({ source: 'b1' })
+  const others: readonly Change[] = [{ agesMs: {} }, { agesMs: { b2: 11_000 } }, { own: { disk: 'UpToDate' } }]
+  expect(others.map((change) => next('secondary', CONNECTED, change))).toEqual([undefined, undefined, undefined])
 })
 
 test('the migration is aborted if its target loses a replica', () => {
-  expect([next('target', CUT), next('secondary', CUT)]).toEqual(['aborted', 'aborted'])
+  expect([next(TARGET, CUT), next('secondary', CUT)]).toEqual(['aborted', 'aborted'])
 })
 
 test('the migration continues without a diskless peer, or a replica that was away before it', () => {
-  const withTieBreaker = { ...CONNECTED, a3: { isPeerClient: true } }
-  expect(next('target', { ...CONNECTED, a3: { ...AWAY, isPeerClient: true } }, { earlier: withTieBreaker })).toBe('target')
-  expect([next('target', CUT, { earlier: CUT }), next('target', { ...CONNECTED, a3: AWAY })]).toEqual(['target', 'target'])
+  const earlier = { ...CONNECTED, a3: { isPeerClient: true } }
+  expect(next(TARGET, { ...CONNECTED, a3: { ...AWAY, isPeerClient: true } }, { earlier })).toEqual(TARGET)
+  expect([next(TARGET, CUT, { earlier: CUT }), next(TARGET, { ...CONNECTED, a3: AWAY })]).toEqual([TARGET, TARGET])
 })
 
 test('the source is never killed, nor is a Primary that was open before the agent started', () => {
   expect(next(undefined, CUT)).toBeUndefined()
 })
 
-test('the target is not killed once the source is Secondary, even if its report is late', () => {
-  expect([next('target', CUT, { reported: [] }), next('target', CUT, { reported: ['a1'] })]).toEqual([undefined, undefined])
+test('the target is not killed once it has written', () => {
+  expect(next(TARGET, CUT, { own: { hasWritten: true } })).toBeUndefined()
+})
+
+test('the target is not killed once its source is Secondary, even if that report is late or the next migration has begun', () => {
+  expect([next(TARGET, CUT, { agesMs: { a3: 0 } }), next({ source: 'a1' }, CUT, { agesMs: { a1: 0 } })]).toEqual([undefined, undefined])
+})
+
+test('the target is not killed while its source is silent, but remains a target', () => {
+  expect(next(TARGET, CUT, { agesMs: { b2: 11_000 } })).toEqual(TARGET)
 })
 
 test('an abort lasts until the target is Secondary', () => {
-  expect([next('aborted', CONNECTED, { reported: [] }), next('killed', CONNECTED)]).toEqual(['aborted', 'killed'])
-  expect(next('killed', CUT, { isPrimary: false })).toBe('secondary')
+  expect([next('aborted', CONNECTED, { agesMs: {} }), next('killed', CONNECTED)]).toEqual(['aborted', 'killed'])
+  expect(next('killed', CUT, { own: { role: 'Secondary' } })).toBe('secondary')
 })

@@ -134,6 +134,7 @@ function resourceOf(world: World, mesh: Mesh, side: MeshSide, earlier: Earlier |
     forceIoFailures: false,
     ...(hasDoomedWrite(mesh, side) && { hasStrandedRequests: true }),
     ...(awaitsConfirmation(mesh, side) && { heldAtKib: 0 }),
+    ...(isClient && side.isPrimary && side.hasWritten === true && feedOf(mesh, side) && { hasWritten: true }),
     resyncs: side.resyncs,
     volumes: [{ volume: 0, minor: mesh.minor, diskState, isClient, hasQuorum: isQuorate }],
     connections: side.ends.map((end) => {
