@@ -33,9 +33,14 @@ describe('a peer is accused', () => {
     expect(need(marked)).toBe('marks')
   })
 
-  test('also in the first reading after this replica was Consistent, but not after its own resync', () => {
-    const needAfter = (disk: 'Consistent' | 'Inconsistent') => need(marked, { previous: withB1(AWAY, { disk }, { ...WRITER, ...AWAY }) })
-    expect([needAfter('Consistent'), needAfter('Inconsistent')]).toEqual(['marks', undefined])
+  test('also just after it has met this Consistent replica, but not after a resync or without a handshake', () => {
+    const needAfter = (b1: End, disk: 'Consistent' | 'Inconsistent') =>
+      need(marked, { previous: withB1(b1, { disk }, { ...WRITER, ...AWAY }) })
+    expect([needAfter(AWAY, 'Consistent'), needAfter(AWAY, 'Inconsistent'), needAfter({}, 'Consistent')]).toEqual([
+      'marks',
+      undefined,
+      undefined,
+    ])
   })
 
   test('if it is Consistent and has marks, by a writer or by a new process', () => {

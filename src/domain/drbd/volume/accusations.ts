@@ -221,8 +221,9 @@ function hasGainedMarks(connection: Connection, reading: RepairReading, isAway =
   const { resource, previous } = reading
   const before = previous && connectionTo(previous, connection.peer)
   if (!before || !hasDisk(resource, 'UpToDate')) return false
-  // A Consistent disk may just have lost the writer. The handshake with a connected peer has erased the marks of that loss.
-  if (!(isAway ? hasDisk(previous, 'UpToDate') : isComplete(previous))) return false
+  // A Consistent disk may just have lost the writer. Only a handshake erases the marks of that loss.
+  const hasJustMet = !isAway && before.connectionState !== 'Connected'
+  if (!(hasJustMet ? isComplete(previous) : hasDisk(previous, 'UpToDate'))) return false
   // A complete resync leaves no mark. One from a third replica can, and only another copy clears those.
   const hasResyncEnded = !isAway && (hasDisk(before, 'Inconsistent') || isResynced(connection, reading))
   if (markedKib(connection) <= (hasResyncEnded ? 0 : markedKib(before))) return false
