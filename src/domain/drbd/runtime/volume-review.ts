@@ -13,7 +13,7 @@ import { nextHeldWrite } from '../volume/hanging-writes.ts'
 import { isSameMemory, remember } from '../volume/memory.ts'
 import { type Connection, isAllConnected, isSameData, resyncTargets } from '../model.ts'
 import { keepStatements, steadyAfter } from '../volume/freeze-statements.ts'
-import { nextMigrationTarget } from '../volume/migration-target.ts'
+import { nextMigrationTarget, type OtherPrimary } from '../volume/migration-target.ts'
 import { nextRefusals } from '../volume/refusals.ts'
 import { FORMAT_WITH_DISK_FLAGS, ownEntries } from '../volume/report.ts'
 import { NO_STATEMENTS, peerStatements } from '../site/reports.ts'
@@ -77,7 +77,7 @@ export class VolumeReview {
   writer(volume: UpVolume): void {
     const { resource, shown, saved } = volume
     volume.kill = nextKill(volume.kill, resource)
-    const reading = { resource, memory: saved.memory, primaryAgesMs: () => this.#primaryAgesMs(volume.name) }
+    const reading = { resource, memory: saved.memory, primaries: () => this.#otherPrimaries(volume.name) }
     if (!this.#options.state().brakes.isDryRun) volume.migrationTarget = nextMigrationTarget(volume.migrationTarget, reading)
     if (!saved.frozen && (resource.role !== 'Primary' || isAllConnected(resource))) return
     const { volumes } = this.#options
@@ -289,12 +289,15 @@ export class VolumeReview {
     return this.#options.state().durable.membership
   }
 
-  #primaryAgesMs(resource: string): ReadonlyMap<string, number> {
+  #otherPrimaries(resource: string): ReadonlyMap<string, OtherPrimary> {
     const { peers, state, nowMs } = this.#options
-    const primaries = [...peers.last].filter(
-      ([node, { entries }]) => entriesFor(entries, resource)[0]?.isPrimary === true && !state().epoch.fences.has(node),
-    )
-    return new Map(primaries.map(([node, { receivedAtMs }]) => [node, nowMs() - receivedAtMs]))
+    const primaries = new Map<string, OtherPrimary>()
+    for (const [node, { entries, receivedAtMs }] of peers.last) {
+      const ends = entriesFor(entries, resource)
+      if (ends[0]?.isPrimary === true && !state().epoch.fences.has(node))
+        primaries.set(node, { ageMs: nowMs() - receivedAtMs, isFrozen: ends.some(({ isFrozen }) => isFrozen) })
+    }
+    return primaries
   }
 
   #mayContinueWithout({ step, isDone }: Volume, peer: string): boolean {

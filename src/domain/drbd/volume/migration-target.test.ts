@@ -8,33 +8,43 @@ type Ends = Readonly<Record<string, End>>
 
 const CONNECTED: Ends = { a1: {}, b1: {} }
 const CUT: Ends = { a1: {}, b1: AWAY }
-const TARGET = { source: 'b2' }
+const SECONDARY = { source: undefined, hasOldWrites: false }
+const TARGET = { ...SECONDARY, source: 'b2' }
 
 const read = (memory: ReplicaMemory, ends: Ends): ReplicaMemory =>
   remember(memory, { resource: volumeWith(ends), readAtMs: 0, mayTrust: true, ...NO_STATEMENTS })
 
 interface Change {
   readonly agesMs?: Readonly<Record<string, number>>
+  readonly isSourceFrozen?: boolean
   readonly earlier?: Ends
   readonly own?: Parameters<typeof volumeWith>[1]
 }
 
-const next = (before: MigrationTarget, ends: Ends, { agesMs = { b2: 1_000 }, earlier = CONNECTED, own }: Change = {}): MigrationTarget =>
+const next = (
+  before: MigrationTarget,
+  ends: Ends,
+  { agesMs = { b2: 1_000 }, isSourceFrozen = false, earlier = CONNECTED, own }: Change = {},
+): MigrationTarget =>
   nextMigrationTarget(before, {
     resource: volumeWith(ends, { role: 'Primary', disk: 'Diskless', ...own }),
     memory: read(read(new Map(), CONNECTED), earlier),
-    primaryAgesMs: () => new Map(Object.entries(agesMs)),
+    primaries: () => new Map(Object.entries(agesMs).map(([node, ageMs]) => [node, { ageMs, isFrozen: isSourceFrozen }])),
   })
 
 test('a diskless node that becomes Primary beside another Primary is the target of a migration', () => {
-  expect(next('secondary', CONNECTED)).toEqual(TARGET)
-  expect(next('secondary', { a1: {}, b1: { peerRole: 'Primary' } }, { agesMs: {} })).toEqual({ source: 'b1' })
+  expect(next(SECONDARY, CONNECTED)).toEqual(TARGET)
+  expect(next(SECONDARY, { a1: {}, b1: { peerRole: 'Primary' } }, { agesMs: {} })).toEqual({ ...TARGET, source: 'b1' })
   const others: readonly Change[] = [{ agesMs: {} }, { agesMs: { b2: 11_000 } }, { own: { disk: 'UpToDate' } }]
-  expect(others.map((change) => next('secondary', CONNECTED, change))).toEqual([undefined, undefined, undefined])
+  expect(others.map((change) => next(SECONDARY, CONNECTED, change))).toEqual([undefined, undefined, undefined])
 })
 
 test('the migration is aborted if its target loses a replica', () => {
-  expect([next(TARGET, CUT), next('secondary', CUT)]).toEqual(['aborted', 'aborted'])
+  expect([next(TARGET, CUT), next(SECONDARY, CUT)]).toEqual(['aborted', 'aborted'])
+})
+
+test('the migration is aborted if its source is frozen', () => {
+  expect(next(TARGET, CONNECTED, { isSourceFrozen: true })).toBe('aborted')
 })
 
 test('the migration continues without a diskless peer, or a replica that was away before it', () => {
@@ -51,8 +61,16 @@ test('the target is not killed once it has written', () => {
   expect(next(TARGET, CUT, { own: { hasWritten: true } })).toBeUndefined()
 })
 
+test('writes from before its promotion do not count', () => {
+  const idle = next(undefined, CONNECTED, { own: { role: 'Secondary', hasWritten: true } })
+  expect(next(idle, CUT, { own: { hasWritten: true } })).toBe('aborted')
+})
+
 test('the target is not killed once its source is Secondary, even if that report is late or the next migration has begun', () => {
-  expect([next(TARGET, CUT, { agesMs: { a3: 0 } }), next({ source: 'a1' }, CUT, { agesMs: { a1: 0 } })]).toEqual([undefined, undefined])
+  expect([next(TARGET, CUT, { agesMs: { a3: 0 } }), next({ ...TARGET, source: 'a1' }, CUT, { agesMs: { a1: 0 } })]).toEqual([
+    undefined,
+    undefined,
+  ])
 })
 
 test('the target is not killed while its source is silent, but remains a target', () => {
@@ -61,5 +79,5 @@ test('the target is not killed while its source is silent, but remains a target'
 
 test('an abort lasts until the target is Secondary', () => {
   expect([next('aborted', CONNECTED, { agesMs: {} }), next('killed', CONNECTED)]).toEqual(['aborted', 'killed'])
-  expect(next('killed', CUT, { own: { role: 'Secondary' } })).toBe('secondary')
+  expect(next('killed', CUT, { own: { role: 'Secondary' } })).toEqual(SECONDARY)
 })
