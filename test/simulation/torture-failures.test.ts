@@ -161,6 +161,19 @@ test("such a migration loses a write if the target's agent has restarted", async
   expect(site.harm([]).violations[0]).toMatch(/^lost-write/)
 })
 
+test('a migration is aborted if only its source is cut off', async () => {
+  const site = await siteOf({ volumes: [{ home: 'b2', replicas: ['a1', 'b1'] }] })
+  site.apply({ kind: 'migrate', vm: 0, to: 'a2', forMs: 40_000 })
+  await site.wait(3_000)
+  site.beginEvent()
+  await cutStorage(site, 'b2', 'a1', 0)
+  await cutStorage(site, 'b2', 'b1', 4_000)
+  const states = site.world.copies.map(({ state }) => state)
+  site.apply({ kind: 'heal' })
+  await site.wait(20_000)
+  expect([states, site.writers, site.harm([])]).toMatchObject([['running'], ['b2'], { violations: [], killed: 0 }])
+})
+
 test('a VM stays frozen after a short cut until its migration to a node with a replica ends', async () => {
   const site = await siteOf({ volumes: [{ home: 'a1', replicas: ['a2', 'b1'] }] })
   const [volume] = site.world.volumes as [Mesh]

@@ -77,7 +77,7 @@ export class VolumeReview {
   writer(volume: UpVolume): void {
     const { resource, shown, saved } = volume
     volume.kill = nextKill(volume.kill, resource)
-    const reading = { resource, memory: saved.memory, primaries: () => this.#otherPrimaries(volume.name) }
+    const reading = { resource, memory: saved.memory, primaries: () => this.#otherPrimaries(volume.name), nowMs: this.#options.nowMs() }
     if (!this.#options.state().brakes.isDryRun) volume.migrationTarget = nextMigrationTarget(volume.migrationTarget, reading)
     if (!saved.frozen && (resource.role !== 'Primary' || isAllConnected(resource))) return
     const { volumes } = this.#options
@@ -290,12 +290,12 @@ export class VolumeReview {
   }
 
   #otherPrimaries(resource: string): ReadonlyMap<string, OtherPrimary> {
-    const { peers, state, nowMs } = this.#options
+    const { peers, state } = this.#options
     const primaries = new Map<string, OtherPrimary>()
     for (const [node, { entries, receivedAtMs }] of peers.last) {
       const ends = entriesFor(entries, resource)
       if (ends[0]?.isPrimary === true && !state().epoch.fences.has(node))
-        primaries.set(node, { ageMs: nowMs() - receivedAtMs, isFrozen: ends.some(({ isFrozen }) => isFrozen) })
+        primaries.set(node, { receivedAtMs, isFrozen: ends.some(({ isFrozen }) => isFrozen) })
     }
     return primaries
   }

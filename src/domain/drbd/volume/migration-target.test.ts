@@ -8,8 +8,8 @@ type Ends = Readonly<Record<string, End>>
 
 const CONNECTED: Ends = { a1: {}, b1: {} }
 const CUT: Ends = { a1: {}, b1: AWAY }
-const SECONDARY = { source: undefined, hasOldWrites: false }
-const TARGET = { ...SECONDARY, source: 'b2' }
+const SECONDARY = { hasOldWrites: false }
+const TARGET = { ...SECONDARY, source: 'b2', promotedAtMs: 0 }
 
 const read = (memory: ReplicaMemory, ends: Ends): ReplicaMemory =>
   remember(memory, { resource: volumeWith(ends), readAtMs: 0, mayTrust: true, ...NO_STATEMENTS })
@@ -29,7 +29,8 @@ const next = (
   nextMigrationTarget(before, {
     resource: volumeWith(ends, { role: 'Primary', disk: 'Diskless', ...own }),
     memory: read(read(new Map(), CONNECTED), earlier),
-    primaries: () => new Map(Object.entries(agesMs).map(([node, ageMs]) => [node, { ageMs, isFrozen: isSourceFrozen }])),
+    primaries: () => new Map(Object.entries(agesMs).map(([node, ageMs]) => [node, { receivedAtMs: -ageMs, isFrozen: isSourceFrozen }])),
+    nowMs: 0,
   })
 
 test('a diskless node that becomes Primary beside another Primary is the target of a migration', () => {
@@ -43,8 +44,9 @@ test('the migration is aborted if its target loses a replica', () => {
   expect([next(TARGET, CUT), next(SECONDARY, CUT)]).toEqual(['aborted', 'aborted'])
 })
 
-test('the migration is aborted if its source is frozen', () => {
-  expect(next(TARGET, CONNECTED, { isSourceFrozen: true })).toBe('aborted')
+test('the migration is aborted if its source reports after the promotion that it is frozen', () => {
+  const frozen = { isSourceFrozen: true }
+  expect([next({ ...TARGET, promotedAtMs: -2_000 }, CONNECTED, frozen), next(SECONDARY, CONNECTED, frozen)]).toEqual(['aborted', TARGET])
 })
 
 test('the migration continues without a diskless peer, or a replica that was away before it', () => {

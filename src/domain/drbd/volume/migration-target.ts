@@ -16,8 +16,9 @@ import { REPORT_AGE_MS } from '../times.ts'
 import type { ReplicaMemory } from './memory.ts'
 
 interface Candidate {
-  /** Undefined while this node is Secondary. */
-  readonly source: string | undefined
+  /** Both are undefined while this node is Secondary. */
+  readonly source?: string
+  readonly promotedAtMs?: number
   /** `hasWritten` was set before its promotion, because the VM ran here earlier. It then says nothing about the handover. */
   readonly hasOldWrites: boolean
 }
@@ -25,9 +26,9 @@ interface Candidate {
 /** It is not saved, so a restarted agent takes a Primary for the VM itself. */
 export type MigrationTarget = Candidate | 'aborted' | 'killed' | undefined
 
+/** The last report of another Primary. */
 export interface OtherPrimary {
-  /** Of its last report. */
-  readonly ageMs: number
+  readonly receivedAtMs: number
   readonly isFrozen: boolean
 }
 
@@ -37,22 +38,28 @@ export interface TargetReading {
   readonly memory: ReplicaMemory | undefined
   /** The other unfenced nodes whose last report calls them Primary. Two diskless nodes have no connection. */
   readonly primaries: () => ReadonlyMap<string, OtherPrimary>
+  readonly nowMs: number
 }
 
-export function nextMigrationTarget(before: MigrationTarget, { resource, memory, primaries }: TargetReading): MigrationTarget {
+export function nextMigrationTarget(before: MigrationTarget, { resource, memory, primaries, nowMs }: TargetReading): MigrationTarget {
   const { role, connections, hasWritten = false } = resource
   if (!hasDisk(resource, 'Diskless')) return undefined
-  if (role !== 'Primary') return { source: undefined, hasOldWrites: hasWritten }
+  if (role !== 'Primary') return { hasOldWrites: hasWritten }
   if (typeof before !== 'object') return before
   if (hasWritten && !before.hasOldWrites) return undefined
   const reported = primaries()
   // DRBD knows the role of a connected node better than a report does.
-  const ageMsOf = (node: string): number | undefined =>
-    ({ Primary: 0, Secondary: undefined, Unknown: reported.get(node)?.ageMs })[connectionTo(resource, node)?.peerRole ?? 'Unknown']
-  const isHeard = (node: string): boolean => (ageMsOf(node) ?? Infinity) <= REPORT_AGE_MS
-  const source = before.source ?? [...connections.map(({ peer }) => peer), ...reported.keys()].find(isHeard)
-  if (source === undefined || ageMsOf(source) === undefined) return undefined
+  const primaryAtMs = (node: string): number | undefined =>
+    ({ Primary: nowMs, Secondary: undefined, Unknown: reported.get(node)?.receivedAtMs })[
+      connectionTo(resource, node)?.peerRole ?? 'Unknown'
+    ]
+  const isHeard = (node: string): boolean => nowMs - (primaryAtMs(node) ?? -Infinity) <= REPORT_AGE_MS
+  const { promotedAtMs = nowMs, source = [...connections.map(({ peer }) => peer), ...reported.keys()].find(isHeard) } = before
+  if (source === undefined || primaryAtMs(source) === undefined) return undefined
+  const report = reported.get(source)
+  // An earlier report may be from a cut that has ended.
+  const isSourceFrozen = report?.isFrozen === true && report.receivedAtMs > promotedAtMs
   const wasConnected = (peer: string): boolean => memory?.has(peer) === true && memory.get(peer)?.lostAtMs === undefined
   const hasLostReplica = connections.some((one) => one.connectionState !== 'Connected' && !isDisklessPeer(one) && wasConnected(one.peer))
-  return (hasLostReplica || reported.get(source)?.isFrozen === true) && isHeard(source) ? 'aborted' : { ...before, source }
+  return (hasLostReplica || isSourceFrozen) && isHeard(source) ? 'aborted' : { ...before, source, promotedAtMs }
 }
