@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { randomInt } from 'node:crypto'
 import { until } from '../../../support/timing.ts'
-import { betweenRooms } from '../lab/network.ts'
+import { betweenRooms, storageBetweenRooms } from '../lab/network.ts'
 import type { Lab } from '../lab/real-nodes.ts'
 import { allowsTwoPrimaries, inSatellite, isInSync, isKnownInUse, linstor } from '../piraeus/linstor-volumes.ts'
 import { withTimeline } from '../piraeus/timeline.ts'
@@ -75,7 +75,7 @@ const evacuation: NodeScenario = {
 }
 
 /** Starts a migration to the other one of a1 and b2, and cuts the link while the guest's memory is copied. */
-async function cutDuringMigration(lab: Lab, start: () => void): Promise<void> {
+async function cutDuringMigration(lab: Lab, start: () => void, link = betweenRooms): Promise<void> {
   const { metadata } = await lab.cluster.client.create('/apis/kubevirt.io/v1/namespaces/default/virtualmachineinstancemigrations', {
     apiVersion: 'kubevirt.io/v1',
     kind: 'VirtualMachineInstanceMigration',
@@ -86,7 +86,7 @@ async function cutDuringMigration(lab: Lab, start: () => void): Promise<void> {
     const { migrationState } = (await instanceOf(lab)).status
     return migrationState?.migrationUid === metadata.uid && migrationState.startTimestamp !== undefined && migrationState
   })
-  await betweenRooms.cut()
+  await link.cut()
   start()
   assert.equal(state.endTimestamp, undefined, 'the migration ended before the cut')
 }
@@ -116,6 +116,30 @@ const migrationCut = (source: string): NodeScenario => ({
     return `${result}; ${unfenced}`
   },
 })
+
+const migrationAbort: NodeScenario = {
+  name: 'vm-migration-abort',
+  run: async (lab) => {
+    await prepareOn(lab, 'a1')
+    const aborts = async (): Promise<number> =>
+      Number(await lab.machine('b2').shell('grep -h "target of a live migration" /var/log/pods/roomfence_*/*/*.log | wc -l'))
+    const migrateTwice = async (): Promise<void> => {
+      const before = await aborts()
+      await cutDuringMigration(lab, () => undefined, storageBetweenRooms)
+      await lab.until('the agent on b2 aborts the migration', async () => (await aborts()) > before)
+      await storageBetweenRooms.heal()
+      await untilOneLauncher(lab)
+      await untilRunningOn(lab, 'a1')
+      await untilVolumesAreReady(lab, true)
+      await roomfence(lab, 'roomfence evacuate --room room-a')
+      await assertDisklessOnB2(lab)
+    }
+    return withoutRestart(lab, async () => {
+      await whileCordoned(lab, ['b1'], migrateTwice)
+      await roomfence(lab, 'roomfence rebalance --apply')
+    })
+  },
+}
 
 const PLUGGED = 'plugged'
 
@@ -171,4 +195,4 @@ const drill: NodeScenario = {
 }
 
 /** In this order, each leaves the VM where the next one needs it. */
-export const WHOLE_STACK_SCENARIOS = [evacuation, migrationCut('a1'), powerLoss, migrationCut('b2'), drill]
+export const WHOLE_STACK_SCENARIOS = [evacuation, migrationAbort, migrationCut('a1'), powerLoss, migrationCut('b2'), drill]
