@@ -26,7 +26,7 @@ const changeState = async ({ context }: MigratingNode, vmi: VirtualMachineInstan
   context.api.amend('virtualmachineinstances', locationOf(vmi), ({ metadata, status }) => {
     if (!status?.migrationState || status.migrationState.migrationUid !== vmi.status?.migrationState?.migrationUid) return
     Object.assign(status.migrationState, change)
-    if (node === undefined) return
+    if (node === undefined || status.migrationState.failed === true) return
     status.nodeName = node
     metadata.labels = { ...metadata.labels, 'kubevirt.io/nodeName': node }
   })
@@ -35,6 +35,14 @@ async function endPod({ context, kubeletApi }: MigratingNode, pod: Pod, phase: '
   await kubeletApi.amend('pods', locationOf(pod), (ended) => {
     if (!isPodFinal(ended)) ended.status = endedStatus(ended, phase, timestamp(context))
   })
+}
+
+/** In a real migration both nodes are Primary. The stand-in for DRBD allows only one, so this waits for the other node's demotion. */
+async function startGuest({ host, kubeletApi }: MigratingNode, vmi: VirtualMachineInstance, pod: Pod): Promise<void> {
+  const { uid, name, namespace = '' } = pod.metadata
+  const volumes = csiVolumesOf(kubeletApi, pod).map(({ spec }) => spec.csi?.volumeHandle ?? '')
+  const vm = { name: vmi.metadata.name, vmiUid: vmi.metadata.uid }
+  await pRetry(() => host.startPod({ uid, namespace, name, volumes, vm }), UNTIL_DEMOTED)
 }
 
 /** On the source, when the time of the migration has passed. */
@@ -46,27 +54,21 @@ export async function handOver(node: MigratingNode, vmi: VirtualMachineInstance,
   }
   await node.holding(launcher, async () => {
     await node.host.stopPod(launcher.metadata.uid)
-    await changeState(node, vmi, { endTimestamp: timestamp(node.context) }, vmi.status?.migrationState?.targetNode)
-    await endPod(node, launcher, 'Succeeded')
+    const ended = await changeState(node, vmi, { endTimestamp: timestamp(node.context) }, vmi.status?.migrationState?.targetNode)
+    // If the target has failed meanwhile, the guest continues here.
+    await (ended?.status?.nodeName === node.host.name ? startGuest(node, vmi, launcher) : endPod(node, launcher, 'Succeeded'))
   })
 }
 
 /** On the target, when the source has ended the migration. */
 export async function takeOver(node: MigratingNode, vmi: VirtualMachineInstance, target: Pod): Promise<void> {
-  const { host, kubeletApi } = node
-  const { uid, name, namespace = '' } = target.metadata
   await node.holding(target, async () => {
-    await host.stopPod(uid)
+    await node.host.stopPod(target.metadata.uid)
     if (vmi.status?.migrationState?.failed === true) {
       await endPod(node, target, 'Failed')
       return
     }
-    const volumes = csiVolumesOf(kubeletApi, target).map(({ spec }) => spec.csi?.volumeHandle ?? '')
-    // In a real migration both nodes are Primary. The stand-in for DRBD allows only one, so the target waits for the source's demotion.
-    await pRetry(
-      () => host.startPod({ uid, namespace, name, volumes, vm: { name: vmi.metadata.name, vmiUid: vmi.metadata.uid } }),
-      UNTIL_DEMOTED,
-    )
+    await startGuest(node, vmi, target)
     await changeState(node, vmi, { completed: true })
   })
 }
