@@ -9,7 +9,7 @@
  * loses its last source, DRBD later acknowledges its pending writes without sending them, and the resync overwrites them. So its pods are killed.
  */
 import { isFreezing, staysFrozen } from './freeze-mode.ts'
-import type { ReplicaMemory } from './memory.ts'
+import { type ReplicaMemory, wasConnected } from './memory.ts'
 import { type Connection, type ConnectionState, hasDisk, isDisklessPeer, isKnownBehind, type Resource } from '../model.ts'
 import type { ShownResource } from '../adapter/show.ts'
 
@@ -44,9 +44,8 @@ export function frozenWriter(before: FrozenWriter | undefined, reading: WriterRe
     // Options that could not be read do not end a pause.
     (shown === undefined ? before !== undefined : isFreezing(shown, connection))
   // The freeze and the thaw can both fall between two readings.
-  const wasJustLost = (peer: string): boolean => memory?.has(peer) === true && memory.get(peer)?.lostAtMs === undefined
   const lost = connections
-    .filter((connection) => freezes(connection) && (suspended.fencing || wasJustLost(connection.peer)))
+    .filter((connection) => freezes(connection) && (suspended.fencing || wasConnected(memory, connection.peer)))
     .map(({ peer }) => peer)
   // LINSTOR deletes the connections of absent nodes, which does not make it safe to write without them.
   const isStillLost = (peer: string): boolean => {

@@ -65,6 +65,10 @@ export const isTrusted = (known: PeerMemory | undefined): boolean => isConfirmed
 /** By peer name. Includes peers whose connection LINSTOR has deleted, because they may still have newer data. */
 export type ReplicaMemory = ReadonlyMap<string, PeerMemory>
 
+/** At the last reading that the memory has. */
+export const wasConnected = (memory: ReplicaMemory | undefined, peer: string): boolean =>
+  memory?.has(peer) === true && memory.get(peer)?.lostAtMs === undefined
+
 /** For a peer that is away. The firewall and the plan can learn of a loss before the memory does. */
 export function lostAtMsOf(memory: ReplicaMemory | undefined, peer: string, nowMs: number): number {
   const { lostAtMs = nowMs } = memory?.get(peer) ?? NOTHING_KNOWN

@@ -13,7 +13,7 @@
  */
 import { connectionTo, hasDisk, isDisklessPeer, type Resource } from '../model.ts'
 import { REPORT_AGE_MS } from '../times.ts'
-import type { ReplicaMemory } from './memory.ts'
+import { type ReplicaMemory, wasConnected } from './memory.ts'
 
 interface Candidate {
   /** Both are undefined while this node is Secondary. */
@@ -59,7 +59,8 @@ export function nextMigrationTarget(before: MigrationTarget, { resource, memory,
   const report = reported.get(source)
   // An earlier report may be from a cut that has ended.
   const isSourceFrozen = report?.isFrozen === true && report.receivedAtMs > promotedAtMs
-  const wasConnected = (peer: string): boolean => memory?.has(peer) === true && memory.get(peer)?.lostAtMs === undefined
-  const hasLostReplica = connections.some((one) => one.connectionState !== 'Connected' && !isDisklessPeer(one) && wasConnected(one.peer))
+  const hasLostReplica = connections.some(
+    (one) => one.connectionState !== 'Connected' && !isDisklessPeer(one) && wasConnected(memory, one.peer),
+  )
   return (hasLostReplica || isSourceFrozen) && isHeard(source) ? 'aborted' : { ...before, source, promotedAtMs }
 }
