@@ -6,12 +6,28 @@ const ROOMS = new Map([
   ['room-b', ['b1', 'b2']],
 ])
 
-function newStory() {
+function startingStory() {
   const lines: string[] = []
   const vms = ['vm-1', 'vm-2', 'vm-3'].map((name) => ({ name, runStrategy: name === 'vm-3' ? 'Once' : 'Always' }))
   const story = createStory({ rooms: ROOMS, vms, hasFreezeMode: true, print: (line) => void lines.push(line) })
   return { story, lines }
 }
+
+function newStory() {
+  const { story, lines } = startingStory()
+  story.show('the site is ready', 0)
+  lines.pop()
+  return { story, lines }
+}
+
+test('a pause while the agents start is not shown', () => {
+  const { story, lines } = startingStory()
+  story.onContained('a1', 'pause', 1_000)
+  story.tick(3_000)
+  story.onContained('a1', 'none', 3_000)
+  story.show('the site is ready', 5_000)
+  expect(lines).toEqual(['   5.0 s  the site is ready'])
+})
 
 test('simultaneous events on all nodes of a room share one line that names the room', () => {
   const { story, lines } = newStory()
@@ -54,6 +70,20 @@ test('the number of writing VMs is shown once it is steady, with the reason for 
   story.onWriting(new Set(['vm-1', 'vm-2']), 4_200)
   story.tick(9_000)
   expect(lines).toEqual(['   2.6 s  2 of 3 VMs write (vm-3 may run only once)'])
+})
+
+test.each([
+  [2_000, []],
+  [6_000, ['   4.0 s  1 of 3 VMs write']],
+])('a step of a recovery that lasts %i ms adds %j', (forMs, added) => {
+  const { story, lines } = newStory()
+  const write = (vms: string[], ...times: number[]) => times.forEach((atMs) => story.onWriting(new Set(vms), atMs))
+  write(['vm-1', 'vm-2', 'vm-3'], 0)
+  write([], 1_000, 3_000)
+  write(['vm-1'], 4_000, 4_000 + forMs)
+  write(['vm-1', 'vm-2', 'vm-3'], 11_000, 13_000)
+  story.tick(20_000)
+  expect(lines).toEqual(['   1.0 s  0 of 3 VMs write', ...added, '  11.0 s  All 3 VMs write'])
 })
 
 test('an operator’s action is shown at once, after all pending lines', () => {

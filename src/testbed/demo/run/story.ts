@@ -143,9 +143,11 @@ const CONTAINED: Readonly<Record<string, (names: string) => string>> = {
   none: (names) => `May run VMs again: ${names}`,
 }
 
-/** How many VMs write, once that is steady. */
+/** How many VMs write, once that is steady. A step of a recovery is shown only if the recovery halts there. */
 function createTally({ vms, hasFreezeMode, timeFactor = 1 }: StoryOptions, add: Gathering['add']) {
-  let seen: { readonly missing: string; readonly text: string; readonly atMs: number } | undefined
+  let seen:
+    | { readonly missing: string; readonly count: number; readonly text: string; readonly atMs: number; readonly steadyMs: number }
+    | undefined
   // Do not report the VMs' initial starts one by one.
   let shown: string | undefined
   return (writing: ReadonlySet<string>, atMs: number, isFenceDue: boolean): void => {
@@ -159,11 +161,13 @@ function createTally({ vms, hasFreezeMode, timeFactor = 1 }: StoryOptions, add: 
           ? ': VMs that lost their replica wait for the fence'
           : ''
       const count = vms.length - missing.length
-      seen = { missing: names, atMs, text: count === vms.length ? `All ${count} VMs write` : `${count} of ${vms.length} VMs write${why}` }
+      const text = count === vms.length ? `All ${count} VMs write` : `${count} of ${vms.length} VMs write${why}`
+      const isRecovering = count > (seen?.count ?? count) && count < vms.length && !areOver
+      seen = { missing: names, count, text, atMs, steadyMs: isRecovering ? SHORT_MS : GATHER_MS }
     }
-    const { missing: now, text, atMs: sinceMs } = seen
+    const { missing: now, text, atMs: sinceMs, steadyMs } = seen
     if (shown === undefined && now === '') shown = now
-    if (shown === undefined || now === shown || atMs - sinceMs < GATHER_MS * timeFactor) return
+    if (shown === undefined || now === shown || atMs - sinceMs < steadyMs * timeFactor) return
     shown = now
     add(`tally ${sinceMs}`, ['VMs'], sinceMs, () => text)
   }
@@ -238,8 +242,10 @@ export function createStory(options: StoryOptions): Story {
   const delays = createDelays(add, timeFactor)
   const contained = new Set<string>()
   let isFenceDue = false
+  let hasBegun = false
   return {
     show: (text, atMs) => {
+      hasBegun = true
       flush(Infinity)
       if (text.startsWith('***')) isFenceDue = true
       print(atMs, text)
@@ -248,6 +254,8 @@ export function createStory(options: StoryOptions): Story {
       isFenceDue = false
     }),
     onContained: (node, level, atMs) => {
+      // While all agents start at once, some may get their permits late. That is not part of any scenario.
+      if (!hasBegun) return
       for (const other of Object.keys(CONTAINED)) if (other !== level) drop(other, node)
       const wasContained = contained.delete(node)
       if (level !== 'none') contained.add(node)
