@@ -106,6 +106,19 @@ test('a VM without any replica does not recover if a snapshot ends meanwhile', a
   expect(site.writers).toEqual([undefined, 'a2', 'a2', 'a2', 'a2', 'a2'])
 })
 
+test('a replica that DRBD refuses after a snapshot during a cut resyncs without waiting for its hold to expire', async () => {
+  const site = await siteOf({ volumes: [{ home: 'a2', replicas: ['a1', 'b1'] }] })
+  await cutStorage(site, 'a1', 'b1', 0)
+  await cutStorage(site, 'a2', 'b1', 5_000)
+  site.apply({ kind: 'storage', target: 'a2', how: 'snapshot', vm: 0, forMs: 1_000 })
+  await site.wait(2_000)
+  site.apply({ kind: 'heal' })
+  await site.wait(4_000)
+  const whileRefused = site.writers
+  await site.wait(30_000)
+  expect([whileRefused, site.writers, site.suspects, site.harm([]).violations]).toEqual([[undefined], ['a2'], [], []])
+})
+
 test('a VM gets no I/O error if DRBD thaws it again with only a replica that has just become suspect', async () => {
   const site = await siteOf({ volumes: [{ home: 'a2', replicas: ['a1', 'b1'] }] })
   const [volume] = site.world.volumes as [Mesh]

@@ -14,6 +14,7 @@ const cutOff = (own: Parameters<typeof volumeWith>[1] = {}, ends: Readonly<Recor
 const memoryAt = (lostAtMs: number) =>
   new Map([...remembered(['a1'], { lostAtMs }), ...remembered(['a2'], { lostAtMs, primaryInEpoch: 3 })])
 const facts: HoldFacts = {
+  self: 'b1',
   resource: cutOff(),
   shown: snapshotOf(cutOff()).shown[0],
   memory: memoryAt(1_000),
@@ -90,6 +91,25 @@ test.each<[string, Partial<HoldFacts>]>([
   ['the volume has no freeze mode', { shown: snapshotOf(cutOff(), 'a1', 'a2').shown[0] }],
 ])('nothing is held if %s', (_, change) => {
   expect(heldPeers({ ...facts, ...change }).size).toBe(0)
+})
+
+test.each([
+  ['ends if DRBD refuses a thawed writer that has a complete replica', {}, []],
+  ['continues until DRBD has refused the writer', { isRefused: false }, ['a1']],
+  ['continues if the refused writer is still frozen', { hasFreezeMode: true }, ['a1']],
+  ['continues if the refused writer has a disk', { isClient: false }, ['a1']],
+  ['continues if the refused writer has no complete replica', { isPeerUpToDate: false }, ['a1']],
+])('the hold %s', (_, change, held) => {
+  const given = { isRefused: true, isClient: true, hasFreezeMode: false, isPeerUpToDate: true }
+  const { isRefused, isClient, hasFreezeMode, isPeerUpToDate } = { ...given, ...change }
+  const refusals = new Map(isRefused ? [['a2', { count: 1, sinceMs: 1_500, closedAtMs: 1_500 }]] : [])
+  const away = { isPrimary: true, isClient, isConnected: false, isPeerUpToDate: false }
+  const ends = [
+    storageEntry('a1', { isPrimary: true, isClient, isPeerUpToDate }),
+    storageEntry('b1', { ...away, hasFreezeMode }),
+    storageEntry('removed', { ...away, hasFreezeMode: false }),
+  ]
+  expect([...heldPeers({ ...facts, refusals, reportOf: () => ({ ends, receivedAtMs: 2_000 }) })]).toEqual(held)
 })
 
 describe('one of three replicas that is still connected to a1', () => {

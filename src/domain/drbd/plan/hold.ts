@@ -30,10 +30,12 @@ import { CUT_SPREAD_MS, HOLD_SETTLE_MS, MAX_HOLD_MS, MAX_WRITER_WAIT_MS, REPORT_
 import { isFreezing } from '../volume/freeze-mode.ts'
 import { isConfirmed, lostAtMsOf, type ReplicaMemory } from '../volume/memory.ts'
 import { isWriting } from '../volume/old-generation.ts'
+import type { Refusals } from '../volume/refusals.ts'
 import type { SavedVolume } from '../volume/saved-volume.ts'
 import type { PeerReport } from '../volume/suspicion.ts'
 
 export interface HoldFacts {
+  readonly self: string
   readonly resource: Resource
   readonly shown: ShownResource | undefined
   /** It is saved, so a restarted agent continues the hold, and ends it. */
@@ -47,6 +49,7 @@ export interface HoldFacts {
   readonly hasFirewall: boolean
   /** See `nextUnsavedMarks`. */
   readonly hasUnsavedMarks?: boolean
+  readonly refusals?: Refusals
   /** When this process first read DRBD. */
   readonly firstReadAtMs: number
   readonly nowMs: number
@@ -126,6 +129,16 @@ export function waitingWriters(facts: HoldFacts): ReadonlySet<string> {
   return mayPart ? namesOf(lostWriters(facts).filter(isWaiting)) : NOBODY
 }
 
+/**
+ * A snapshot thaws a frozen diskless writer, which then begins a data generation with the replicas that it still has. DRBD can refuse this
+ * one until it has resynced from those. After a refusal for another reason the hold continues, because DRBD would outdate this replica.
+ */
+function needsResyncFirst(facts: HoldFacts, { peer: writer }: Connection): boolean {
+  const ends = endsSince(facts, writer, writer) ?? []
+  const isThawed = ends.some((end) => end.peer === facts.self && end.isClient && !end.isConnected && !end.hasFreezeMode)
+  return facts.refusals?.has(writer) === true && isThawed && ends.some((end) => end.isPeerUpToDate)
+}
+
 /** The peers that are disconnected, and stay so. */
 export function heldPeers(facts: HoldFacts): ReadonlySet<string> {
   const { resource, memory, reportOf } = facts
@@ -136,6 +149,7 @@ export function heldPeers(facts: HoldFacts): ReadonlySet<string> {
   // In a migration, the diskless one of two writers is first.
   const first = diskless.length > 0 ? diskless : writers
   if (isComplete(resource)) {
+    if (first.every((one) => needsResyncFirst(facts, one))) return NOBODY
     // A disconnect lets the writer's connection begin anew afterwards. DRBD itself would pause for up to 13 s between two attempts.
     const back = [...waitingWriters(facts)].filter((writer) => endsSince(facts, writer, writer) !== undefined)
     const replicas = connections.filter((one) => !isDisklessPeer(one) && mayHold(facts, one) && !first.includes(one))

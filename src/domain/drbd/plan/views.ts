@@ -192,13 +192,14 @@ function isTooEarly(facts: PlanFacts, membership: Membership, resource: Resource
 
 /** @param rule of hold.ts */
 export function holdOf(facts: PlanFacts, membership: Membership, resource: Resource, rule = heldPeers): ReadonlySet<string> {
-  const { state, saved, shown, hasFirewall, firstReadAtMs, nowMs } = facts
+  const { state, saved, shown, refusals, hasFirewall, firstReadAtMs, nowMs } = facts
   const { members, fenced } = namesOf(membership)
   const isUnfenced = (node: string): boolean => members.has(node) && !fenced.has(node)
   if (isAllConnected(resource) || !isUnfenced(state.self.node) || isKilling(state)) return NOBODY
   const lastFence = Math.max(...membership.members.map((member) => member.lastFence))
   const reportOf = (peer: string) => timedReportOn(facts, membership, resource.name, peer)
   return rule({
+    self: state.self.node,
     resource,
     shown,
     memory: saved.memory,
@@ -207,6 +208,7 @@ export function holdOf(facts: PlanFacts, membership: Membership, resource: Resou
     reportOf,
     hasFirewall,
     hasUnsavedMarks: saved.unsavedMarks !== undefined,
+    refusals,
     firstReadAtMs,
     nowMs,
   })

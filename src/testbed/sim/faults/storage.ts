@@ -17,7 +17,7 @@ import {
   replaceDisk,
   runMeshCommand,
 } from '../world/mesh-changes.ts'
-import { linkedPeers, type Mesh, type MeshSide, meshSideOn } from '../world/mesh.ts'
+import { absentReplicas, feedOf, linkedPeers, type Mesh, type MeshSide, meshSideOn } from '../world/mesh.ts'
 import { disksOf, outOfStep, replicaNodesOf } from '../world/volumes.ts'
 import type { SimNode, World } from '../world/world.ts'
 import { contains } from '../world/writes.ts'
@@ -85,6 +85,7 @@ function snapshot(world: World, mesh: Mesh, node: SimNode, forMs: number): void 
     if (node.boot !== boot) return
     const couldPause = wasFrozen && Math.max(node.wellSinceMs, node.stuckReadsUntilMs, node.stuckUntilMs) <= endMs - SNAPSHOT_PAUSE_MS
     if (side.isFrozen && !couldPause && liveCopy(world, mesh.vm, node.index)?.state === 'running') world.observer.thawedUnseen.add(mesh.vm)
+    if (side.newGeneration === 'due' && feedOf(mesh, side)) for (const end of absentReplicas(mesh, side)) end.hasMissedGeneration = true
     runMeshCommand(mesh, side, { kind: 'resume-io', resource: mesh.name, minor: mesh.minor }, endMs)
     checkWriters(world, mesh.vm)
   })

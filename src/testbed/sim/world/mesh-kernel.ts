@@ -194,7 +194,7 @@ function meet(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): void {
   const atB = endTo(b, a.node)
   if (atA?.connection !== 'Connecting' || atB?.connection !== 'Connecting' || !events.passes(a.node, b.node)) return
   if (atA.isBlocked || atB.isBlocked || !events.isConnectDue() || isDeclined(mesh, a, b) || isDeclined(mesh, b, a)) return
-  if (allowsTwoPrimaries(mesh, a) !== allowsTwoPrimaries(mesh, b) || refuses(a, b) || refuses(b, a)) {
+  if (allowsTwoPrimaries(mesh, a) !== allowsTwoPrimaries(mesh, b) || refuses(mesh, a, b) || refuses(mesh, b, a)) {
     for (const end of [atA, atB]) end.connection = 'StandAlone'
     mesh.changes += 1
     return
@@ -226,6 +226,7 @@ function meet(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): void {
     end.isSkipped = false
     end.isStranded = false
     end.isFragile = false
+    end.hasMissedGeneration = false
     end.keepsTurn = false
     end.owesReconciliation = false
     end.splitAtMs = Infinity
@@ -309,7 +310,12 @@ const isDeclined = (mesh: Mesh, side: MeshSide, peer: MeshSide): boolean =>
 
 const isIncomplete = ({ disk }: MeshSide): boolean => disk === 'Inconsistent' || disk === 'Diskless'
 
-const refuses = (writer: MeshSide, replica: MeshSide): boolean => writer.newGeneration === 'lost' && !isIncomplete(replica)
+/** Seen on DRBD 9.3.3: `Current UUID of peer does not match my exposed UUID`. */
+function refuses(mesh: Mesh, writer: MeshSide, replica: MeshSide): boolean {
+  if (writer.newGeneration === 'lost') return !isIncomplete(replica)
+  const isBehind = writer.isPrimary && endTo(writer, replica.node)?.hasMissedGeneration === true && replica.disk === 'UpToDate'
+  return isBehind && !linkedPeers(mesh, replica).some(({ disk }) => disk === 'UpToDate')
+}
 
 /** The return of a complete replica cancels the new generation. That of one which the writer cannot make UpToDate begins it. */
 function meetAsWriter(mesh: Mesh, writer: MeshSide, peer: MeshSide): void {

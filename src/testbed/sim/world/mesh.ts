@@ -47,6 +47,8 @@ export interface MeshEnd {
   isStranded?: boolean
   /** Only the peer has completed the handshake. This end stays Connecting until one of them disconnects. */
   isHalfOpen?: boolean
+  /** A snapshot's `resume-io` has begun a data generation without the peer. See `refuses` in mesh-kernel.ts. */
+  hasMissedGeneration?: boolean
   /** After a resync to the peer, it has kept its bitmap UUID. Their next resync copies every block, unless they reconnect as equals first. */
   hasStaleUuid?: boolean
   /** Since when a split brain keeps the two apart; otherwise Infinity. */
