@@ -215,3 +215,24 @@ test('a VM that has just migrated survives a short cut before its former node ha
   await site.wait(20_000)
   expect([site.writers, site.harm([])]).toMatchObject([['a2'], { violations: [], killed: 0 }])
 })
+
+test('a VM starts on a diskless node that met the older replica first after a power loss', async () => {
+  const site = await siteOf({ volumes: [{ home: 'a2', replicas: ['a1', 'b1'] }] })
+  const writer = meshSideOn(site.world.volumes[0] as Mesh, A2) as MeshSide
+  site.apply({ kind: 'cut', from: 'a', to: 'b', isOneWay: false })
+  await site.wait(40_000)
+  for (const target of ['a1', 'a2']) site.apply({ kind: 'power-off', target })
+  site.apply({ kind: 'heal' })
+  site.apply({ kind: 'power-on', target: 'a2' })
+  await site.waitUntil(() => writer.isUp, 30_000)
+  // In the trace, DRBD connected before the agent had restored its firewall.
+  site.apply({ kind: 'crash', target: 'a2', backMs: 2_000 })
+  for (const end of writer.ends) end.isBlocked = false
+  site.apply({ kind: 'storage', target: 'a2', how: 'adjust' })
+  await site.wait(8_000)
+  site.apply({ kind: 'power-on', target: 'a1' })
+  await site.wait(12_000)
+  const beforeReconnect = site.writers
+  await site.wait(15_000)
+  expect([beforeReconnect, site.writers, site.suspects, site.harm([]).violations]).toEqual([[undefined], ['a2'], [], []])
+})

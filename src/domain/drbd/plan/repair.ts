@@ -262,24 +262,28 @@ export function planReconnect(
   stalls: Stalls,
   nowMs: number,
 ): Run | undefined {
+  const isDue = ({ peer }: Connection): boolean => needsReconnect(stalls.get(peer), nowMs)
   const mayReconnect = (one: Connection): boolean => {
     const stall = stalls.get(one.peer)
     // The plan can continue before the review of its last reconnect.
     if (stall?.losses !== one.losses) return false
     if (stall?.kind === 'half-open') return one.connectionState === 'Connecting'
+    // The first handshake lets a VM start, and it would send no write to a replica that it still calls Consistent.
+    if (isDiskless(resource)) return resource.connections.every((other) => !hasDisk(other, 'Consistent') || isDue(other))
     // The writer's agent must know which writes the handshake may erase (../volume/accusations.ts).
     if (one.peerRole === 'Primary' && reportOf(one.peer)?.[0]?.repair === undefined) return false
     const writers = [...(resource.role === 'Primary' ? [resource] : []), ...(one.peerRole === 'Primary' ? [one] : [])]
     // A Primary is frozen until the connection is back, so it gets one attempt. One that depends on the other's disk gets none.
     return writers.length === 0 || (writers.length === 1 && writers.every(isComplete) && stall?.waitedMs === 0)
   }
-  const stuck = resource.connections.find((one) => needsReconnect(stalls.get(one.peer), nowMs) && mayReconnect(one))
+  const stuck = resource.connections.find((one) => isDue(one) && mayReconnect(one))
   if (stuck === undefined) return undefined
   const { peer, peerNodeId } = stuck
+  const cause = isDiskless(resource) ? `this node has an older data generation than ${peer}` : `the resync with ${peer} makes no progress`
   return {
     kind: 'run',
     command: { kind: 'disconnect-force', resource: resource.name, peer, peerNodeId },
-    why: stuck.connectionState === 'Connecting' ? `only ${peer} has completed the handshake` : `the resync with ${peer} makes no progress`,
+    why: stuck.connectionState === 'Connecting' ? `only ${peer} has completed the handshake` : cause,
   }
 }
 

@@ -1,8 +1,9 @@
-import { expect, test } from 'vitest'
-import { AWAY, type End, repairReading, volumeWith, WRITER } from '../../../../test/support/repair-readings.ts'
+import { describe, expect, test } from 'vitest'
+import { AWAY, type End, repairReading, type Said, volumeWith, WRITER } from '../../../../test/support/repair-readings.ts'
 import { storageEntry } from '../../../../test/support/storage-entry.ts'
 import type { Resource } from '../model.ts'
 import { planReconnect } from '../plan/repair.ts'
+import { alarmsOf } from './alarms.ts'
 import { isStuckForGood, nextDiffering, nextStalls, type Stalls } from './stalls.ts'
 
 const withB1 = (b1: End, own: Parameters<typeof volumeWith>[1] = {}) => volumeWith({ b1, a2: WRITER }, own)
@@ -21,6 +22,49 @@ test.each([
   ['is Inconsistent without a resync', withB1({}, { disk: 'Inconsistent' })],
 ])('a replica that %s reconnects after ten seconds', (_, resource) => {
   expect([reconnects(resource, 9_999), reconnects(resource, 10_000)]).toEqual([false, true])
+})
+
+describe('a diskless node that calls its replicas Consistent', () => {
+  const CONSISTENT: End = { peerDiskState: 'Consistent' }
+  const UP_TO_DATE = { isOwnUpToDate: true }
+  const diskless = (a1: End, b1: End, own = {}) => volumeWith({ a1, b1 }, { disk: 'Diskless', ...own })
+  const read = (resource: Resource, said: Said, nowMs = 0, before: Stalls = new Map()) =>
+    nextStalls(before, repairReading('a2', resource, { said, nowMs }))
+  const both = diskless(CONSISTENT, CONSISTENT)
+
+  test('reconnects them after ten seconds if their agents report UpToDate disks', () => {
+    const stalls = read(both, { a1: UP_TO_DATE, b1: UP_TO_DATE })
+    expect([reconnects(both, 9_999, stalls), reconnects(both, 10_000, stalls)]).toEqual([false, true])
+  })
+
+  test('does not wait for the end of a resync', () => {
+    const resource = diskless(CONSISTENT, { peerDiskState: 'Inconsistent' })
+    expect(reconnects(resource, 10_000, read(resource, { a1: UP_TO_DATE }))).toBe(true)
+  })
+
+  test('reconnects none before all are due, because a VM would not write to the others', () => {
+    const stalls = read(both, { a1: UP_TO_DATE, b1: UP_TO_DATE }, 8_000, read(both, { a1: UP_TO_DATE }))
+    expect([reconnects(both, 17_999, stalls), reconnects(both, 18_000, stalls)]).toEqual([false, true])
+  })
+
+  test('raises an alarm if the agent of another replica stays silent', () => {
+    const stalls = read(both, { a1: UP_TO_DATE })
+    const facts = { living: new Set<string>(), self: 'a2', mayRepair: true, nowMs: 30_000 }
+    expect(reconnects(both, 30_000, stalls)).toBe(false)
+    expect(alarmsOf({ resource: both, saved: {}, stalls }, facts)).toMatchObject([
+      { kind: 'resync-stuck', peer: 'a1', text: expect.stringContaining('older data generation') },
+    ])
+  })
+
+  test.each([
+    ['the replica is Consistent', diskless(CONSISTENT, AWAY), { isOwnUpToDate: true, repair: { isUnready: true } }],
+    ['the replica is suspect', diskless(CONSISTENT, AWAY), { isOwnUpToDate: false }],
+    ['an older agent reports', diskless(CONSISTENT, AWAY), { isOwnUpToDate: true, repair: undefined }],
+    ['a VM runs on the replica', diskless({ ...CONSISTENT, peerRole: 'Primary' }, AWAY), UP_TO_DATE],
+    ['a VM runs here', diskless(CONSISTENT, {}, { role: 'Primary' }), UP_TO_DATE],
+  ])('is not stuck if %s', (_, resource, a1) => {
+    expect(read(resource, { a1 }).size).toBe(0)
+  })
 })
 
 test('a stall from before a reconnect causes no further one', () => {

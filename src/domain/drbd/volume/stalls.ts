@@ -1,6 +1,16 @@
 /** Notices two connected replicas that are neither in sync nor making progress (docs/protocol/suspect-replicas.md, "Stalled resyncs"). Pure. */
 import type { KnownDrbd } from '../adapter/drbdsetup.ts'
-import { type Connection, connectionTo, hasDisk, isAllConnected, isConnectedUpToDate, isDisklessPeer, isIn, markedKib } from '../model.ts'
+import {
+  type Connection,
+  connectionTo,
+  hasDisk,
+  isAllConnected,
+  isConnectedUpToDate,
+  isDiskless,
+  isDisklessPeer,
+  isIn,
+  markedKib,
+} from '../model.ts'
 import { IDLE_RESYNC_MS, STALLED_AFTER_MS } from '../times.ts'
 import type { ResyncProgress } from './resync-progress.ts'
 import { endTo, isNew, type RepairReading } from './suspicion.ts'
@@ -45,9 +55,20 @@ function blocksOtherSource(connection: Connection, { resource, hasResyncLimit }:
   )
 }
 
+/**
+ * A diskless node takes its data generation from the first UpToDate replica that it meets, and changes it only in a handshake. Until then it
+ * calls each newer replica Consistent, so no VM can open the volume there.
+ */
+function isMistrusted(connection: Connection, { resource, reportOf }: StallReading): boolean {
+  if (resource.role !== 'Secondary' || connection.peerRole !== 'Secondary' || !hasDisk(connection, 'Consistent')) return false
+  const [end] = reportOf(connection.peer)?.ends ?? []
+  return end?.isOwnUpToDate === true && end.repair !== undefined && end.repair.isUnready !== true
+}
+
 function isStuck(reading: StallReading, connection: Connection, resync: ResyncProgress | undefined): boolean {
   const { resource, isFenced, reportOf } = reading
   if (connection.connectionState !== 'Connected' || isDisklessPeer(connection)) return false
+  if (isDiskless(resource)) return isMistrusted(connection, reading)
   if (isIn(connection, 'WFBitMapT', 'WFBitMapS') || blocksOtherSource(connection, reading)) return true
   const connected = resource.connections.filter(({ connectionState }) => connectionState === 'Connected')
   // A replica that cannot reach the writer stays incomplete after any resync, and a disk stays Consistent while a peer is away.

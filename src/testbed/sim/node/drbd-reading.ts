@@ -26,6 +26,7 @@ import {
   type MeshEnd,
   type MeshSide,
   meshSideOn,
+  mistrusts,
   staysConsistent,
 } from '../world/mesh.ts'
 import type { SimNode, World } from '../world/world.ts'
@@ -154,7 +155,7 @@ function connectionOf(world: World, mesh: Mesh, side: MeshSide, end: MeshEnd, ea
   const isKnownBehind = end.isPeerOutdated && !isPeerClient && mesh.hasFencing(side.node, end.peer)
   const whenAway = !isKnownBehind ? 'DUnknown' : end.isPeerIncomplete ? 'Inconsistent' : 'Outdated'
   const lossesAtConnect = lossesAtConnectOf(end)
-  const looksConsistent = end.isStranded === true || staysConsistent(seen)
+  const looksConsistent = end.isStranded === true || staysConsistent(seen) || mistrusts(side, seen)
   const heard = seen && (looksConsistent ? 'Consistent' : looksUpToDate(seen) ? 'UpToDate' : seen.disk)
   const peerDiskState = !heard ? whenAway : end.isSkipped && !isPeerClient ? 'Outdated' : heard
   const isPausedByPeer = (seen && endTo(seen, side.node))?.isPaused === true

@@ -180,6 +180,7 @@ export function rebootMesh(mesh: Mesh, node: number): boolean {
   }
   side.isUp = false
   side.newGeneration = undefined
+  side.exposed = mesh.hasReconnectRaces === true && side.part !== 'replica' ? 'none' : undefined
   side.isSuspended = false
   side.upAtMs = Infinity
   setAsConfigured(mesh, side)

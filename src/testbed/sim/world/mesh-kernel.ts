@@ -16,6 +16,7 @@ import {
   type MeshEnd,
   type MeshSide,
   meshSideOn,
+  mistrusts,
   raiseWithPeers,
   signal,
   signalOn,
@@ -57,6 +58,7 @@ export function turnMesh(mesh: Mesh, events: MeshEvents): void {
   for (const side of up) if (side.disk !== 'Diskless') reviewDisk(mesh, side, events)
   for (const side of undecided) if (side.disk === 'UpToDate') raiseWithPeers(mesh, side, events.passes)
   for (const side of up) {
+    if (side.exposed === 'none') adoptGeneration(mesh, side)
     if (side.missedAtMs !== undefined && isReadByWriter(mesh, side)) events.staleRead(mesh, side)
     if (side.isAsking && !side.ends.some(isSilent)) {
       side.isAsking = false
@@ -73,6 +75,14 @@ export function turnMesh(mesh: Mesh, events: MeshEvents): void {
     side.isThawedAlone = !isWhole
     mesh.changes += 1
   }
+}
+
+function adoptGeneration(mesh: Mesh, side: MeshSide): void {
+  const feed = feedOf(mesh, side)
+  if (!feed) return
+  const isNewer = ({ claim }: MeshSide): boolean => claim !== feed.claim && contains(claim, feed.claim)
+  const hasMetNewer = linkedPeers(mesh, side).some((one) => one.disk === 'UpToDate' && isNewer(one))
+  side.exposed = !hasMetNewer && mesh.sides.some((one) => one.part === 'replica' && isNewer(one)) ? { claim: feed.claim } : undefined
 }
 
 function settleSource(mesh: Mesh, side: MeshSide, end: MeshEnd): void {
@@ -238,6 +248,7 @@ function meet(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): void {
   ] as const) {
     if (isOfDisks && ![side.disk, other.disk].includes('Inconsistent')) signalOn(mesh, side, end, 'metWithoutResync')
     if (other.part === 'replica') signal(mesh, side, 'disturbed')
+    if (mistrusts(side, other)) side.exposed = undefined
     const isRaised = other.disk === 'Outdated' && side.isPrimary && side.disk === 'Diskless'
     if (isRaised) raise(mesh, side, other, events)
     const isRacing = side.isPrimary && side.isFrozen && other.disk === 'Outdated' && other.claim === side.claim

@@ -147,6 +147,8 @@ export interface MeshSide {
    * `cancelled`: a replica has returned since, so it keeps its generation even for one that is still away.
    */
   newGeneration?: 'due' | 'lost' | 'cancelled' | undefined
+  /** On a diskless node: `none` from its boot until it meets an UpToDate replica, and then that one's generation if it is outdated. */
+  exposed?: 'none' | Pick<MeshSide, 'claim'> | undefined
   /** `allow-two-primaries`, while its satellite is offline and has missed a change. */
   staleTwoPrimaries?: boolean | undefined
   /** `read-balancing=prefer-remote`. */
@@ -338,12 +340,16 @@ export const isReadByWriter = (mesh: Mesh, side: MeshSide): boolean =>
   !side.isPrimary &&
   linkedPeers(mesh, side).some((peer) => peer.isPrimary && peer.disk === 'Diskless' && endTo(peer, side.node)?.isUnread !== true)
 
+/** Seen on DRBD 9.3.3: a diskless node calls a replica of another generation Consistent, until a handshake finds that one UpToDate. */
+export const mistrusts = ({ exposed }: MeshSide, peer: MeshSide | undefined): boolean =>
+  typeof exposed === 'object' && peer?.disk === 'UpToDate' && peer.claim !== exposed.claim
+
 /** From which disk this side reads: its own, or that of a peer. */
 export function feedOf(mesh: Mesh, side: MeshSide): MeshSide | undefined {
   if (side.disk === 'UpToDate') return side
   for (const end of side.ends) {
     const peer = end.isSkipped || end.isUnread ? undefined : linkedPeer(mesh, side, end)
-    if (peer?.disk === 'UpToDate') return peer
+    if (peer?.disk === 'UpToDate' && !mistrusts(side, peer)) return peer
   }
   return undefined
 }
@@ -435,6 +441,7 @@ export function openMesh(mesh: Mesh, node: number): void {
   if (side.disk === 'Consistent' && mesh.hasReconnectRaces === true) for (const end of side.ends) end.isFragile = end.isPeerIncomplete
   if (side.disk === 'Consistent') raiseWithPeers(mesh, side)
   if (side.disk === 'Diskless') side.claim = feedOf(mesh, side)?.claim
+  side.exposed = undefined
 }
 
 /** @param reaches the peers that learn of the demotion at once, even if this node is off before their next turn */
