@@ -269,7 +269,8 @@ export function planReconnect(
     if (stall?.losses !== one.losses) return false
     if (stall?.kind === 'half-open') return one.connectionState === 'Connecting'
     // The first handshake lets a VM start, and it would send no write to a replica that it still calls Consistent.
-    if (isDiskless(resource)) return resource.connections.every((other) => !hasDisk(other, 'Consistent') || isDue(other))
+    if (isDiskless(resource))
+      return resource.role === 'Secondary' && resource.connections.every((other) => !hasDisk(other, 'Consistent') || isDue(other))
     // The writer's agent must know which writes the handshake may erase (../volume/accusations.ts).
     if (one.peerRole === 'Primary' && reportOf(one.peer)?.[0]?.repair === undefined) return false
     const writers = [...(resource.role === 'Primary' ? [resource] : []), ...(one.peerRole === 'Primary' ? [one] : [])]

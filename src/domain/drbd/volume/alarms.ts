@@ -75,7 +75,7 @@ export function alarmsOf({ resource, saved, suspects, unready, stalls, refusals 
         'resync-stuck',
         peer,
         isDiskless(resource)
-          ? `DRBD does not use the replica of ${name} on ${peer} here, because this node has an older data generation: start the agents of all its replicas, or reset this node like a writer (docs/drbd-repairs.md#a-refused-connection)`
+          ? `DRBD does not use the replica of ${name} on ${peer} here, because this node has an older data generation: make sure that its other replicas are repaired and have an agent, or reset this node like a writer (docs/drbd-repairs.md#a-refused-connection)`
           : `the replicas of ${name} here and on ${peer} are not in sync, and no resync makes progress: stop or move its workload, so that the agent can reconnect them (${RUNBOOK})`,
       )
   }

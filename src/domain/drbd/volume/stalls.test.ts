@@ -47,6 +47,20 @@ describe('a diskless node that calls its replicas Consistent', () => {
     expect([reconnects(both, 17_999, stalls), reconnects(both, 18_000, stalls)]).toEqual([false, true])
   })
 
+  test('waits twice as long and raises an alarm if the handshake does not help', () => {
+    const said = { a1: UP_TO_DATE }
+    const [first, again] = [0, 1].map((losses) => diskless({ ...CONSISTENT, losses }, AWAY)) as [Resource, Resource]
+    const stalls = read(again, said, 12_000, read(diskless({ ...AWAY, losses: 1 }, AWAY), said, 10_000, read(first, said)))
+    expect([reconnects(again, 31_999, stalls), reconnects(again, 32_000, stalls)]).toEqual([false, true])
+    expect(isStuckForGood(stalls.get('a1'), 22_000)).toBe(true)
+    expect(read(diskless({ losses: 1 }, AWAY), said, 13_000, stalls).size).toBe(0)
+  })
+
+  test('reconnects nothing once a VM has opened the volume', () => {
+    const opened = diskless(CONSISTENT, {}, { role: 'Primary' })
+    expect(reconnects(opened, 10_000, read(diskless(CONSISTENT, {}), { a1: UP_TO_DATE }))).toBe(false)
+  })
+
   test('raises an alarm if the agent of another replica stays silent', () => {
     const stalls = read(both, { a1: UP_TO_DATE })
     const facts = { living: new Set<string>(), self: 'a2', mayRepair: true, nowMs: 30_000 }
@@ -60,7 +74,7 @@ describe('a diskless node that calls its replicas Consistent', () => {
     ['the replica is Consistent', diskless(CONSISTENT, AWAY), { isOwnUpToDate: true, repair: { isUnready: true } }],
     ['the replica is suspect', diskless(CONSISTENT, AWAY), { isOwnUpToDate: false }],
     ['an older agent reports', diskless(CONSISTENT, AWAY), { isOwnUpToDate: true, repair: undefined }],
-    ['a VM runs on the replica', diskless({ ...CONSISTENT, peerRole: 'Primary' }, AWAY), UP_TO_DATE],
+    ['a VM runs on a replica', diskless(CONSISTENT, { ...CONSISTENT, peerRole: 'Primary' }), UP_TO_DATE],
     ['a VM runs here', diskless(CONSISTENT, {}, { role: 'Primary' }), UP_TO_DATE],
   ])('is not stuck if %s', (_, resource, a1) => {
     expect(read(resource, { a1 }).size).toBe(0)

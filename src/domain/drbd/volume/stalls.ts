@@ -60,7 +60,8 @@ function blocksOtherSource(connection: Connection, { resource, hasResyncLimit }:
  * calls each newer replica Consistent, so no VM can open the volume there.
  */
 function isMistrusted(connection: Connection, { resource, reportOf }: StallReading): boolean {
-  if (resource.role !== 'Secondary' || connection.peerRole !== 'Secondary' || !hasDisk(connection, 'Consistent')) return false
+  if (!hasDisk(connection, 'Consistent') || resource.role === 'Primary') return false
+  if (resource.connections.some(({ peerRole }) => peerRole === 'Primary')) return false
   const [end] = reportOf(connection.peer)?.ends ?? []
   return end?.isOwnUpToDate === true && end.repair !== undefined && end.repair.isUnready !== true
 }
@@ -101,8 +102,10 @@ export function nextStalls(before: Stalls, reading: StallReading, resync?: Resyn
     const hasProgress = isInSync || (isResyncing && !lacksWriter(connection, reading))
     const wasStuck = known?.kind === 'half-open' ? known.waitedMs > 0 : known !== undefined && known.kind !== 'marked'
     const hasBothDisks = ![resource, connection].some((end) => hasDisk(end, 'Diskless'))
-    const isRetrying =
-      wasStuck && hasBothDisks && !(hasProgress && (!hasDisk(resource, 'Inconsistent') || resync?.kibPerSecond !== undefined))
+    const isUnsettled = isDiskless(resource)
+      ? connection.connectionState !== 'Connected'
+      : hasBothDisks && !(hasProgress && (!hasDisk(resource, 'Inconsistent') || resync?.kibPerSecond !== undefined))
+    const isRetrying = wasStuck && isUnsettled
     const otherwise = isHalfOpen(connection, reading) ? 'half-open' : isMarked ? 'marked' : isRetrying ? 'retrying' : undefined
     const kind = isStuck(reading, connection, resync) ? 'stuck' : otherwise
     if (kind === undefined) continue
