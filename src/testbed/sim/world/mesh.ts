@@ -442,6 +442,10 @@ export function openMesh(mesh: Mesh, node: number): void {
   if (side.disk === 'Consistent') raiseWithPeers(mesh, side)
   if (side.disk === 'Diskless') side.claim = feedOf(mesh, side)?.claim
   side.exposed = undefined
+  // By DRBD's source, a diskless node follows the new generations of a replica that it trusts.
+  const feed = feedOf(mesh, side)
+  if (feed)
+    for (const peer of linkedPeers(mesh, feed)) if (typeof peer.exposed === 'object' && !mistrusts(peer, feed)) peer.exposed = undefined
 }
 
 /** @param reaches the peers that learn of the demotion at once, even if this node is off before their next turn */
