@@ -56,8 +56,8 @@ function blocksOtherSource(connection: Connection, { resource, hasResyncLimit }:
 }
 
 /**
- * A diskless node takes its data generation from the first UpToDate replica that it meets, and changes it only in a handshake. Until then it
- * calls each newer replica Consistent, so no VM can open the volume there.
+ * A diskless node takes its data generation from the first UpToDate replica that it meets. If that one is behind, the node calls each newer
+ * replica Consistent until a handshake finds one UpToDate. No VM can open the newer data there before that.
  */
 function isMistrusted(connection: Connection, { resource, reportOf }: StallReading): boolean {
   if (!hasDisk(connection, 'Consistent') || resource.role === 'Primary') return false
