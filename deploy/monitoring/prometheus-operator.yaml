@@ -384,7 +384,7 @@ spec:
           annotations:
             runbook_url: docs/runbook.md#roomfencereplicaskipped
             summary: '{{ $value }} replicas on {{ $labels.peer }} may lack writes, as {{ $labels.agent_node }} reports'
-            description: 'A replica is suspect: DRBD calls it UpToDate, but it may lack writes. The agents repair it once it is connected and unused, and the alert lasts until then. It also fires if two replicas differ, if their resync makes no progress, or if DRBD keeps refusing a connection. Do: run `roomfence volumes`. If no resync runs, repair the replica. If a resync makes no progress, check that its target reaches the VM''s node. Then stop or move the VM, so that the agents can reconnect the replicas. If the alarm stays, check both disks.'
+            description: 'A replica is suspect: DRBD calls it UpToDate, but it may lack writes. The agents repair it once it is connected and unused, and the alert lasts until then. It also fires if two replicas differ, if their resync makes no progress, if a diskless node keeps an older data generation, or if DRBD keeps refusing a connection. Do: if the alarm names a closed connection or an older data generation, follow A refused connection. Otherwise run `roomfence volumes`. If no resync runs, repair the replica. If a resync makes no progress, check that its target reaches the VM''s node. Then stop or move the VM, so that the agents can reconnect the replicas. If the alarm stays, check both disks.'
         - alert: RoomfenceDrbdCommandFails
           expr: increase(roomfence_drbd_command_failures_total[5m]) > 3
           labels: { severity: critical }
