@@ -216,19 +216,42 @@ test('a VM that has just migrated survives a short cut before its former node ha
   expect([site.writers, site.harm([])]).toMatchObject([['a2'], { violations: [], killed: 0 }])
 })
 
-test('a VM starts on a diskless node that met the older replica first after a power loss', async () => {
+/** Room b is fenced in a cut, and room a then loses power. The link heals, and DRBD comes up on a2 before that node's agent. */
+async function withLateAgent(agentDownMs: number): Promise<Site> {
   const site = await siteOf({ volumes: [{ home: 'a2', replicas: ['a1', 'b1'] }] })
-  const writer = meshSideOn(site.world.volumes[0] as Mesh, A2) as MeshSide
   site.apply({ kind: 'cut', from: 'a', to: 'b', isOneWay: false })
   await site.wait(40_000)
   for (const target of ['a1', 'a2']) site.apply({ kind: 'power-off', target })
   site.apply({ kind: 'heal' })
   site.apply({ kind: 'power-on', target: 'a2' })
-  await site.waitUntil(() => writer.isUp, 30_000)
-  // In the trace, DRBD connected before the agent had restored its firewall.
-  site.apply({ kind: 'crash', target: 'a2', backMs: 2_000 })
-  for (const end of writer.ends) end.isBlocked = false
-  site.apply({ kind: 'storage', target: 'a2', how: 'adjust' })
+  await site.waitUntil(() => meshSideOn(site.world.volumes[0] as Mesh, A2)?.isUp === true, 30_000)
+  loseFirewall(site, 'a2', agentDownMs)
+  return site
+}
+
+function loseFirewall(site: Site, target: 'a2' | 'b1', agentDownMs: number): void {
+  site.apply({ kind: 'crash', target, backMs: agentDownMs })
+  for (const end of (meshSideOn(site.world.volumes[0] as Mesh, target === 'a2' ? A2 : B1) as MeshSide).ends) end.isBlocked = false
+  site.apply({ kind: 'storage', target, how: 'adjust' })
+}
+
+test('after a power loss, a VM without a boot guard or an agent does not start on the fenced replica', async () => {
+  const site = await withLateAgent(30_000)
+  Object.assign(site.world.nodes[A2] ?? {}, { guard: 'none' })
+  await cutStorage(site, 'a1', 'b1', 3_000)
+  site.apply({ kind: 'power-on', target: 'a1' })
+  await site.waitUntil(() => meshSideOn(site.world.volumes[0] as Mesh, A1)?.isUp === true, 30_000)
+  // In the trace, the VM started before a1's agent had promoted the newer replica.
+  site.apply({ kind: 'crash', target: 'a1', backMs: 5_000 })
+  await site.wait(15_000)
+  const withoutAgent = site.writers
+  await site.wait(25_000)
+  expect([site.harm([]).violations, withoutAgent, site.writers, site.suspects]).toEqual([[], [undefined], ['a2'], []])
+})
+
+test('a VM starts on a diskless node that met the older replica first, because neither had a firewall', async () => {
+  const site = await withLateAgent(2_000)
+  loseFirewall(site, 'b1', 2_000)
   await site.wait(8_000)
   site.apply({ kind: 'power-on', target: 'a1' })
   await site.wait(12_000)

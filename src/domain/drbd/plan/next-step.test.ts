@@ -3,13 +3,13 @@ import { keptAfter, planFactsOf, planned, snapshotOf } from '../../../../test/su
 import { agent, fencing, first, heartbeat } from '../../../../test/support/protocol-states.ts'
 import { recordedStatus, remembered } from '../../../../test/support/survivor-views.ts'
 import { memberOf } from '../../../consensus/protocol/membership.ts'
-import { NO_REPORTS, withPage } from '../../../consensus/wire/storage-report.ts'
+import { NO_REPORTS, type StorageEntry, withPage } from '../../../consensus/wire/storage-report.ts'
 import type { Resource } from '../model.ts'
 import { Volume } from '../runtime/volume.ts'
 import { CUT_SPREAD_MS } from '../times.ts'
 import { blockedConnections, nextStep } from './next-step.ts'
 import { ownEntries } from '../volume/report.ts'
-import { beforeCommand } from '../volume/saved-volume.ts'
+import { beforeCommand, type SavedVolume } from '../volume/saved-volume.ts'
 import { AWAY, type End, volumeWith, WRITER } from '../../../../test/support/repair-readings.ts'
 import { storageEntry } from '../../../../test/support/storage-entry.ts'
 
@@ -233,5 +233,44 @@ describe('after the first failed connection to a node, and before a reading has 
   test('it holds nothing once the writer has reconnected, or its connection has outlasted the cut', () => {
     const later = [{ connectedAtMs: 600 }, { readAtMs: 500 + CUT_SPREAD_MS }, { readAtMs: 499 + CUT_SPREAD_MS }]
     expect(later.map((times) => blocked(ofTwo, ['b1', 'b2'], times))).toEqual([[], [], ['b1']])
+  })
+})
+
+describe('a diskless node whose agent does not report the volume', () => {
+  const current = { ...kept, verdict: { kind: 'current', epoch: 0, bases: new Map() } } as const
+  const apart = volumeWith({ b1: AWAY, b2: { ...WRITER, ...AWAY } })
+  const ownFence = fencing(first, 'a1')
+
+  type Case = { saved?: SavedVolume; hasPermit?: boolean; end?: Partial<StorageEntry> | undefined }
+
+  function isKeptOut(membership, resource: Resource, { saved = current, hasPermit = false, end }: Case = {}): boolean {
+    const facts = planFactsOf(membership, saved)
+    if (hasPermit) facts.state.epoch.carriedUntilMs = Infinity
+    const { node, incarnation } = memberOf(membership, 'b2')
+    const entries = end ? [storageEntry('a1', { ...end, resource: resource.name })] : []
+    const report = { kind: 'storage-report', epoch: membership.epoch, sequence: 1, page: 0, pages: 1, entries } as const
+    const reports = withPage(NO_REPORTS, { node, incarnation, life: '1' }, report, facts.nowMs)
+    return blockedConnections({ ...facts, reports }, membership, snapshotOf(resource), resource).some(({ peer }) => peer === 'b2')
+  }
+
+  test('is kept out by a fenced replica until that report, which must show the volume as up', () => {
+    const ends = [undefined, { isClient: false }, { isClient: true }]
+    expect(ends.map((end) => isKeptOut(ownFence, apart, { end }))).toEqual([true, true, false])
+  })
+
+  test('is kept out by an unfenced replica only if that has no permit or is not current', () => {
+    const cases = [{ hasPermit: true }, { hasPermit: false }, { hasPermit: true, saved: kept }]
+    expect(cases.map((one) => isKeptOut(first, apart, one))).toEqual([false, true, true])
+  })
+
+  test('is not kept out by a replica that has met all others, or that DRBD would not read', () => {
+    const compared = volumeWith({ b1: {}, b2: { ...WRITER, ...AWAY } })
+    const rebooted = volumeWith({ b1: AWAY, b2: { ...WRITER, ...AWAY } }, { disk: 'Consistent' })
+    expect([compared, rebooted].map((one) => isKeptOut(ownFence, one))).toEqual([false, false])
+  })
+
+  test('is not kept out if it is no member, and so has no agent', () => {
+    const outsider = volumeWith({ b1: AWAY, tiebreaker: { ...WRITER, ...AWAY } })
+    expect(blockedConnections(planFactsOf(ownFence, current), ownFence, snapshotOf(outsider), outsider)).toEqual([])
   })
 })
