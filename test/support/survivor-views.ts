@@ -60,6 +60,7 @@ export const quietView = (resource: Resource, shown: SurvivorView['shown']): Sur
   reportingTargets: new Set(),
   unreadable: nobody,
   held: nobody,
+  unguarded: nobody,
   isSuspect: false,
   approvedBy: undefined,
   formerQuorum: undefined,

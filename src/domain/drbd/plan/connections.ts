@@ -1,6 +1,6 @@
 /** The one rule for whether a DRBD peer may connect, and the commands that follow from it (docs/protocol/freeze-mode.md, "Connections"). Pure. */
 import type { DrbdCommand, NextStep } from '../commands.ts'
-import { type Connection, isConnectedTo, isDiskless, isDisklessPeer, type Resource } from '../model.ts'
+import { type Connection, connectionTo, isConnectedTo, isDiskless, isDisklessPeer, type Resource } from '../model.ts'
 
 /** Everything that the rule depends on. Sets hold node names. */
 export interface ConnectionView {
@@ -18,6 +18,8 @@ export interface ConnectionView {
   readonly unreadable: ReadonlySet<string>
   /** Peers that must not connect before the writer has a complete replica (hold.ts). */
   readonly held: ReadonlySet<string>
+  /** On a fenced node: diskless peers that could read this replica, because no agent keeps them from it. */
+  readonly unguarded: ReadonlySet<string>
   /** Nodes that cannot be a frozen Primary from before a fence. */
   readonly confirmedSecondary: ReadonlySet<string>
   /** Peers that this agent has disconnected by force or unlocked. */
@@ -54,7 +56,10 @@ export function targetState(view: ConnectionView, peer: string): 'disconnected' 
   }
   // This node may have written without that peer before it was fenced itself.
   if (mayBeFrozen && touched.has(peer)) return 'disconnected'
-  return standing === 'killed' && view.members.has(peer) && !fenced.has(peer) ? 'connected' : 'unchanged'
+  if (fenced.has(peer)) return 'unchanged'
+  // The firewall comes too late for a connection that LINSTOR has just created. A peer that is already Primary may depend on this replica.
+  if (view.unguarded.has(peer)) return connectionTo(view.resource, peer)?.peerRole === 'Secondary' ? 'disconnected' : 'unchanged'
+  return standing === 'killed' && view.members.has(peer) ? 'connected' : 'unchanged'
 }
 
 export const connectionsToBe = (state: 'disconnected' | 'connected', view: ConnectionView): readonly Connection[] =>
@@ -71,6 +76,12 @@ function goesFirst(view: ConnectionView, connection: Connection): boolean {
     : connectionState !== 'Connected' && view.tried.has(peer)
 }
 
+function dangerOf({ unreadable, fenced, unguarded }: ConnectionView, peer: string): string {
+  if (unreadable.has(peer)) return `the replica on ${peer} may be stale`
+  if (unguarded.has(peer) && !fenced.has(peer)) return `this replica may be stale, and the agent of ${peer} does not report the volume`
+  return `${peer} is fenced and may still be Primary`
+}
+
 /** The step towards the wanted state of a connection, or undefined if it needs none. */
 export function planConnection(
   view: ConnectionView,
@@ -78,11 +89,10 @@ export function planConnection(
 ): NextStep<ConnectionCommand> | undefined {
   const target = { resource: view.resource.name, peer, peerNodeId }
   const wanted = targetState(view, peer)
-  const danger = view.unreadable.has(peer) ? `the replica on ${peer} may be stale` : `${peer} is fenced and may still be Primary`
   if (wanted === 'disconnected' && connectionState !== 'StandAlone')
     return connectionState === 'Disconnecting'
       ? { kind: 'wait', reason: `the connection to ${peer} is closing` }
-      : { kind: 'run', command: { kind: 'disconnect-force', ...target }, why: danger }
+      : { kind: 'run', command: { kind: 'disconnect-force', ...target }, why: dangerOf(view, peer) }
   if (wanted !== 'connected' || connectionState !== 'StandAlone') return undefined
   if (isBeingSetUp) return { kind: 'wait', reason: `LINSTOR may be changing the connection to ${peer}` }
   if (!view.confirmedSecondary.has(peer)) return { kind: 'wait', reason: `${peer} may reconnect once it is confirmed Secondary` }

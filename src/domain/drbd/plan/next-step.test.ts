@@ -9,7 +9,7 @@ import { Volume } from '../runtime/volume.ts'
 import { CUT_SPREAD_MS } from '../times.ts'
 import { blockedConnections, nextStep } from './next-step.ts'
 import { ownEntries } from '../volume/report.ts'
-import { beforeCommand, type SavedVolume } from '../volume/saved-volume.ts'
+import { beforeCommand } from '../volume/saved-volume.ts'
 import { AWAY, type End, volumeWith, WRITER } from '../../../../test/support/repair-readings.ts'
 import { storageEntry } from '../../../../test/support/storage-entry.ts'
 
@@ -237,40 +237,48 @@ describe('after the first failed connection to a node, and before a reading has 
 })
 
 describe('a diskless node whose agent does not report the volume', () => {
-  const current = { ...kept, verdict: { kind: 'current', epoch: 0, bases: new Map() } } as const
   const apart = volumeWith({ b1: AWAY, b2: { ...WRITER, ...AWAY } })
   const ownFence = fencing(first, 'a1')
 
-  type Case = { saved?: SavedVolume; hasPermit?: boolean; end?: Partial<StorageEntry> | undefined }
-
-  function isKeptOut(membership, resource: Resource, { saved = current, hasPermit = false, end }: Case = {}): boolean {
-    const facts = planFactsOf(membership, saved)
-    if (hasPermit) facts.state.epoch.carriedUntilMs = Infinity
+  function factsWith(membership, end?: Partial<StorageEntry>) {
+    const facts = planFactsOf(membership, kept)
     const { node, incarnation } = memberOf(membership, 'b2')
-    const entries = end ? [storageEntry('a1', { ...end, resource: resource.name })] : []
+    const entries = end ? [storageEntry('a1', { ...end, resource: apart.name })] : []
     const report = { kind: 'storage-report', epoch: membership.epoch, sequence: 1, page: 0, pages: 1, entries } as const
-    const reports = withPage(NO_REPORTS, { node, incarnation, life: '1' }, report, facts.nowMs)
-    return blockedConnections({ ...facts, reports }, membership, snapshotOf(resource), resource).some(({ peer }) => peer === 'b2')
+    return { ...facts, reports: withPage(NO_REPORTS, { node, incarnation, life: '1' }, report, facts.nowMs) }
   }
+  const blocked = (facts, resource = apart) =>
+    blockedConnections(facts, facts.state.durable.membership, snapshotOf(resource), resource).map(({ peer }) => peer)
 
   test('is kept out by a fenced replica until that report, which must show the volume as up', () => {
     const ends = [undefined, { isClient: false }, { isClient: true }]
-    expect(ends.map((end) => isKeptOut(ownFence, apart, { end }))).toEqual([true, true, false])
+    expect(ends.map((end) => blocked(factsWith(ownFence, end)))).toEqual([['b2'], ['b2'], []])
   })
 
-  test('is kept out by an unfenced replica only if that has no permit or is not current', () => {
-    const cases = [{ hasPermit: true }, { hasPermit: false }, { hasPermit: true, saved: kept }]
-    expect(cases.map((one) => isKeptOut(first, apart, one))).toEqual([false, true, true])
+  test('is kept out by an unfenced replica only while that has no permit', () => {
+    const permitted = factsWith(first)
+    permitted.state.epoch.carriedUntilMs = Infinity
+    expect([blocked(factsWith(first)), blocked(permitted)]).toEqual([['b2'], []])
   })
 
-  test('is not kept out by a replica that has met all others, or that DRBD would not read', () => {
-    const compared = volumeWith({ b1: {}, b2: { ...WRITER, ...AWAY } })
+  test('is not kept out by a replica that holds the others out for it', () => {
+    const memory = new Map([...remembered(['b1']), ...remembered(['b2'], { lostAtMs: 50_000, primaryInEpoch: first.epoch })])
+    expect(blocked({ ...planFactsOf(first, { ...kept, memory }), shown: snapshotOf(apart).shown[0] })).toEqual(['b1'])
+  })
+
+  test('is kept out until DRBD has compared the replicas, which takes a working disk', () => {
+    const ends: End[] = [{}, { peerDiskState: 'Diskless' }]
+    expect(ends.map((b1) => blocked(factsWith(ownFence), volumeWith({ b1, b2: { ...WRITER, ...AWAY } })))).toEqual([[], ['b2']])
+  })
+
+  test('is not kept out by a disk that DRBD would not read, or if it is no member', () => {
     const rebooted = volumeWith({ b1: AWAY, b2: { ...WRITER, ...AWAY } }, { disk: 'Consistent' })
-    expect([compared, rebooted].map((one) => isKeptOut(ownFence, one))).toEqual([false, false])
+    const outsider = volumeWith({ b1: AWAY, tiebreaker: { ...WRITER, ...AWAY } })
+    expect([rebooted, outsider].map((one) => blocked(factsWith(ownFence), one))).toEqual([[], []])
   })
 
-  test('is not kept out if it is no member, and so has no agent', () => {
-    const outsider = volumeWith({ b1: AWAY, tiebreaker: { ...WRITER, ...AWAY } })
-    expect(blockedConnections(planFactsOf(ownFence, current), ownFence, snapshotOf(outsider), outsider)).toEqual([])
+  test('is disconnected by a fenced replica if it has connected anyway, unless it is Primary', () => {
+    const stepOf = (b2: End) => planned(factsWith(ownFence), volumeWith({ b1: AWAY, b2: { ...WRITER, ...b2 } }))
+    expect([stepOf({ peerRole: 'Secondary' }), stepOf({}), stepOf(AWAY)]).toEqual(['disconnect pvc-1 3 --force', 'done', 'done'])
   })
 })

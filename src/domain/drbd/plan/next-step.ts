@@ -1,7 +1,7 @@
 /** Chooses the next step for one DRBD resource on this node. Pure. */
 import type { NodeId } from '../../../consensus/protocol/ids.ts'
-import { fencedNodes, memberOf, type Membership } from '../../../consensus/protocol/membership.ts'
-import { hasPermit, isReliable } from '../../../consensus/protocol/running.ts'
+import { fencedNodes, type Membership } from '../../../consensus/protocol/membership.ts'
+import { isReliable } from '../../../consensus/protocol/running.ts'
 import { isFree, type NextStep } from '../commands.ts'
 import { targetState } from './connections.ts'
 import type { KnownDrbd } from '../adapter/drbdsetup.ts'
@@ -24,10 +24,9 @@ import { readAtMsOf } from '../adapter/snapshot.ts'
 import type { SurvivorView } from './survivor-view.ts'
 import { doubtAboutData, planPromotion, planSurvivor } from './survivor.ts'
 import { planConsistentSource, planPromotedSource } from './consistent-source.ts'
-import { isStillCurrent } from '../volume/saved-verdicts.ts'
 import { judgeReplica } from '../volume/verdict.ts'
 import { leavingNodes } from '../site/reports.ts'
-import { connectionView, holdOf, mayRetry, repairView, type PlanFacts, reportOn, survivorView } from './views.ts'
+import { connectionView, holdOf, mayRetry, repairView, type PlanFacts, reportOn, survivorView, unguardedPeers } from './views.ts'
 
 export function nextStep(facts: PlanFacts, snapshot: KnownDrbd, resource: Resource): NextStep {
   const { state, saved, stalls, refusals, copies, hasFirewall, firstReadAtMs, nowMs } = facts
@@ -73,26 +72,12 @@ export function blockedConnections(
 ): readonly Connection[] {
   const expected = snapshot.cutAtMs && afterCut(resource, facts.saved.memory, snapshot.cutAtMs, readAtMsOf(snapshot, resource.name))
   const holdsOf = (one: Resource) => [holdOf(facts, membership, one), holdOf(facts, membership, one, waitingWriters)]
-  const held = [...holdsOf(resource), ...(expected ? holdsOf(expected) : []), facts.unready, unguardedPeers(facts, membership, resource)]
+  const unguarded = unguardedPeers(facts, membership, resource)
+  const held = [...holdsOf(resource), ...(expected ? holdsOf(expected) : []), facts.unready, unguarded]
   if (held.every(({ size }) => size === 0) && fencedNodes(membership).length + facts.saved.touched.size === 0) return []
   const views = [resource, ...(expected ? [expected] : [])].map((one) => connectionView(facts, membership, one))
   const isKeptOut = (peer: string): boolean => views.some((view) => targetState(view, peer) === 'disconnected')
   return resource.connections.filter(({ peer }) => held.some((peers) => peers.has(peer)) || isKeptOut(peer))
-}
-
-/**
- * A diskless node reads from any replica that calls itself UpToDate, and only its agent prevents that (`mayBeRead`). After a boot, DRBD can
- * connect before that agent runs. So a replica that may be behind keeps out a diskless node until its agent reports the volume. A node
- * without a permit may have been fenced without knowing it.
- */
-function unguardedPeers(facts: PlanFacts, membership: Membership, resource: Resource): ReadonlySet<string> {
-  const { state, saved, nowMs } = facts
-  const isUncompared = resource.connections.some((one) => one.connectionState !== 'Connected' && !isDisklessPeer(one))
-  const mayBeBehind = isUncompared && !(hasPermit(state, nowMs) && isStillCurrent(saved.verdict, membership, state.self.node))
-  const isUnguarded = ({ peer }: Connection): boolean =>
-    memberOf(membership, peer as NodeId) !== undefined && reportOn(facts, membership, resource.name, peer)?.[0]?.isClient !== true
-  const diskless = mayBeBehind && hasDisk(resource, 'UpToDate') ? resource.connections.filter(isDisklessPeer) : []
-  return new Set(diskless.filter(isUnguarded).map(({ peer }) => peer))
 }
 
 interface Situation {

@@ -115,6 +115,7 @@ describe('in any state, a planner', () => {
       hasCurrentSource: fc.boolean(),
       reportingTargets: nodes,
       unreadable: fc.constant(new Set<string>()),
+      unguarded: fc.constant(new Set<string>()),
       held: nodes,
       isSuspect: fc.boolean(),
       approvedBy: fc.constant(undefined),
