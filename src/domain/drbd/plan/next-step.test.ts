@@ -261,9 +261,13 @@ describe('a diskless node whose agent does not report the volume', () => {
     expect([blocked(factsWith(first)), blocked(permitted)]).toEqual([['b2'], []])
   })
 
-  test('is not kept out by a replica that holds the others out for it', () => {
+  test('is not kept out by a replica that holds the others out for it, if a majority acks that node', () => {
     const memory = new Map([...remembered(['b1']), ...remembered(['b2'], { lostAtMs: 50_000, primaryInEpoch: first.epoch })])
-    expect(blocked({ ...planFactsOf(first, { ...kept, memory }), shown: snapshotOf(apart).shown[0] })).toEqual(['b1'])
+    const holding = () => ({ ...planFactsOf(first, { ...kept, memory }), shown: snapshotOf(apart).shown[0] })
+    const acked = holding()
+    // It has no permit, as in quarantine.
+    Object.assign(acked.state.epoch, { carriedUntilMs: Infinity, hasConflict: true })
+    expect([blocked(acked), blocked(holding())]).toEqual([['b1'], ['b1', 'b2']])
   })
 
   test('is kept out until DRBD has compared the replicas, which takes a working disk', () => {

@@ -4,7 +4,7 @@ import { formatOf } from '../../../consensus/protocol/formats.ts'
 import type { NodeId } from '../../../consensus/protocol/ids.ts'
 import { fencedNodes, type Member, memberOf, type Membership, memoize } from '../../../consensus/protocol/membership.ts'
 import { nodeProof } from '../../../consensus/protocol/proof.ts'
-import { hasPermit, isKilling } from '../../../consensus/protocol/running.ts'
+import { hasPermit, isAcked, isKilling } from '../../../consensus/protocol/running.ts'
 import type { State } from '../../../consensus/protocol/state.ts'
 import { entriesFor, type Need, type StorageEntry, type StorageReports } from '../../../consensus/wire/storage-report.ts'
 import { type ConnectionView, targetState } from './connections.ts'
@@ -224,8 +224,9 @@ export function unguardedPeers(facts: PlanFacts, membership: Membership, resourc
   const isUncompared = (one: Connection): boolean => isDetachedPeer(one) || isAway(resource, one.peer)
   // A node without a permit may have been fenced without knowing it.
   const mayBeBehind = !hasPermit(facts.state, facts.nowMs) && resource.connections.some(isUncompared)
-  // A hold waits for the writer, so it must let that in.
-  if (!mayBeBehind || !hasDisk(resource, 'UpToDate') || holdOf(facts, membership, resource).size > 0) return NOBODY
+  if (!mayBeBehind || !hasDisk(resource, 'UpToDate')) return NOBODY
+  // A hold waits for the writer, so it must let that in. The acks show that this node is not fenced.
+  if (isAcked(facts.state, facts.nowMs) && holdOf(facts, membership, resource).size > 0) return NOBODY
   const isUnguarded = (peer: string): boolean =>
     namesOf(membership).members.has(peer) && reportOn(facts, membership, resource.name, peer)?.[0]?.isClient !== true
   return setOf(resource.connections.filter((one) => isDisklessPeer(one) && isUnguarded(one.peer)).map(({ peer }) => peer))
