@@ -298,3 +298,24 @@ test('a replica that returns from a fence and is lost again gets no full copy', 
   expect(site.world.volumes.filter(({ needlessCopies }) => needlessCopies !== undefined).length).toBe(0)
   expect([site.suspects, site.harm([])]).toMatchObject([[], { violations: [], down: 0, copiedKib: 0 }])
 })
+
+test('while fencing is suspended, a writer resumes after a short cut although no agent hears the replica’s node', async () => {
+  const site = await siteOf({ volumes: [{ home: 'a2', replicas: ['a1', 'b1'] }] })
+  site.apply({ kind: 'suspension', isSuspended: true })
+  await site.wait(2_000)
+  const silence = (): void => {
+    for (const other of ['a1', 'a2', 'b2', 'witness'])
+      for (const message of ['heartbeat', 'ack', 'storage-report', 'read', 'answer'] as const) {
+        site.apply({ kind: 'filter', from: 'b1', to: other, message, lateMs: 'lost' })
+        site.apply({ kind: 'filter', from: other, to: 'b1', message, lateMs: 'lost' })
+      }
+  }
+  silence()
+  await site.wait(15_000)
+  cutStorage(site, 'a', ['b'])
+  await site.wait(3_000)
+  site.apply({ kind: 'heal', between: ['a', 'b'] })
+  silence()
+  await site.wait(10_000)
+  expect([site.writers, site.suspects, site.harm([]).violations]).toEqual([['a2'], [], []])
+})

@@ -225,8 +225,9 @@ export function unguardedPeers(facts: PlanFacts, membership: Membership, resourc
   // A node without a permit may have been fenced without knowing it.
   const mayBeBehind = !hasPermit(facts.state, facts.nowMs) && resource.connections.some(isUncompared)
   if (!mayBeBehind || !hasDisk(resource, 'UpToDate')) return NOBODY
-  // A hold waits for the writer, so it must let that in. The acks show that this node is not fenced.
-  if (isAcked(facts.state, facts.nowMs) && holdOf(facts, membership, resource).size > 0) return NOBODY
+  // A hold waits for the writer, so it must let that in. A node with acks is not fenced, and during a suspension only an operator fences.
+  const isFenceUnlikely = isAcked(facts.state, facts.nowMs) || membership.fencingPausedBy !== null
+  if (isFenceUnlikely && holdOf(facts, membership, resource).size > 0) return NOBODY
   const isUnguarded = (peer: string): boolean =>
     namesOf(membership).members.has(peer) && reportOn(facts, membership, resource.name, peer)?.[0]?.isClient !== true
   return setOf(resource.connections.filter((one) => isDisklessPeer(one) && isUnguarded(one.peer)).map(({ peer }) => peer))
