@@ -225,7 +225,7 @@ export function unguardedPeers(facts: PlanFacts, membership: Membership, resourc
   // A node without a permit may have been fenced without knowing it.
   const mayBeBehind = !hasPermit(facts.state, facts.nowMs) && resource.connections.some(isUncompared)
   if (!mayBeBehind || !hasDisk(resource, 'UpToDate')) return NOBODY
-  // A hold waits for the writer, so it must let that in. A node with acks is not fenced, and during a suspension only an operator fences.
+  // A hold waits for the writer, so it must let that in. A node with acks is not fenced, and a suspension lasts until an operator acts.
   const isFenceUnlikely = isAcked(facts.state, facts.nowMs) || membership.fencingPausedBy !== null
   if (isFenceUnlikely && holdOf(facts, membership, resource).size > 0) return NOBODY
   const isUnguarded = (peer: string): boolean =>
