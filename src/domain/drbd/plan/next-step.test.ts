@@ -255,19 +255,8 @@ describe('a diskless node whose agent does not report the volume', () => {
     expect(ends.map((end) => blocked(factsWith(ownFence, end)))).toEqual([['b2'], ['b2'], []])
   })
 
-  test('is kept out by an unfenced replica only while that has no permit', () => {
-    const permitted = factsWith(first)
-    permitted.state.epoch.carriedUntilMs = Infinity
-    expect([blocked(factsWith(first)), blocked(permitted)]).toEqual([['b2'], []])
-  })
-
-  test('is not kept out by a replica that holds the others out for it, if a majority acks that node', () => {
-    const memory = new Map([...remembered(['b1']), ...remembered(['b2'], { lostAtMs: 50_000, primaryInEpoch: first.epoch })])
-    const holding = () => ({ ...planFactsOf(first, { ...kept, memory }), shown: snapshotOf(apart).shown[0] })
-    const acked = holding()
-    // It has no permit, as in quarantine.
-    Object.assign(acked.state.epoch, { carriedUntilMs: Infinity, hasConflict: true })
-    expect([blocked(acked), blocked(holding())]).toEqual([['b1'], ['b1', 'b2']])
+  test('is not kept out by an unfenced replica without a permit, which would otherwise meet the other replica first', () => {
+    expect(blocked(factsWith(first))).toEqual([])
   })
 
   test('is kept out until DRBD has compared the replicas, which takes a working disk', () => {

@@ -4,7 +4,7 @@ import { formatOf } from '../../../consensus/protocol/formats.ts'
 import type { NodeId } from '../../../consensus/protocol/ids.ts'
 import { fencedNodes, type Member, memberOf, type Membership, memoize } from '../../../consensus/protocol/membership.ts'
 import { nodeProof } from '../../../consensus/protocol/proof.ts'
-import { hasPermit, isAcked, isKilling } from '../../../consensus/protocol/running.ts'
+import { isKilling } from '../../../consensus/protocol/running.ts'
 import type { State } from '../../../consensus/protocol/state.ts'
 import { entriesFor, type Need, type StorageEntry, type StorageReports } from '../../../consensus/wire/storage-report.ts'
 import { type ConnectionView, targetState } from './connections.ts'
@@ -149,7 +149,7 @@ export function connectionView(facts: PlanFacts, membership: Membership, resourc
     confirmedSecondary: new Set([...demoted, ...unfenced]),
     unreadable: setOf(unfenced.filter(isUnreadable)),
     held: holdOf(facts, membership, resource),
-    unguarded: isFenced ? unguardedPeers(facts, membership, resource) : NOBODY,
+    unguarded: unguardedPeers(facts, membership, resource),
     touched,
     returning: returningPeers(facts, membership, resource),
     ordered: facts.ordered,
@@ -218,16 +218,12 @@ export function holdOf(facts: PlanFacts, membership: Membership, resource: Resou
 
 /**
  * A diskless node reads from any replica that calls itself UpToDate, and only its agent prevents that (`mayBeRead`). After a boot, DRBD can
- * connect before that agent runs. So a replica that may have been left behind keeps out a diskless node until its agent reports the volume.
+ * connect before that agent runs. So a fenced replica keeps out a diskless node until its agent reports the volume.
  */
 export function unguardedPeers(facts: PlanFacts, membership: Membership, resource: Resource): ReadonlySet<string> {
   const isUncompared = (one: Connection): boolean => isDetachedPeer(one) || isAway(resource, one.peer)
-  // A node without a permit may have been fenced without knowing it.
-  const mayBeBehind = !hasPermit(facts.state, facts.nowMs) && resource.connections.some(isUncompared)
+  const mayBeBehind = namesOf(membership).fenced.has(facts.state.self.node) && resource.connections.some(isUncompared)
   if (!mayBeBehind || !hasDisk(resource, 'UpToDate')) return NOBODY
-  // A hold waits for the writer, so it must let that in. A node with acks is not fenced, and a suspension lasts until an operator acts.
-  const isFenceUnlikely = isAcked(facts.state, facts.nowMs) || membership.fencingPausedBy !== null
-  if (isFenceUnlikely && holdOf(facts, membership, resource).size > 0) return NOBODY
   const isUnguarded = (peer: string): boolean =>
     namesOf(membership).members.has(peer) && reportOn(facts, membership, resource.name, peer)?.[0]?.isClient !== true
   return setOf(resource.connections.filter((one) => isDisklessPeer(one) && isUnguarded(one.peer)).map(({ peer }) => peer))
