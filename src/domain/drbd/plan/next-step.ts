@@ -26,7 +26,7 @@ import { doubtAboutData, planPromotion, planSurvivor } from './survivor.ts'
 import { planConsistentSource, planPromotedSource } from './consistent-source.ts'
 import { judgeReplica } from '../volume/verdict.ts'
 import { leavingNodes } from '../site/reports.ts'
-import { connectionView, holdOf, mayRetry, repairView, type PlanFacts, reportOn, survivorView, unguardedPeers } from './views.ts'
+import { connectionView, holdOf, mayRetry, repairView, type PlanFacts, reportOn, survivorView } from './views.ts'
 
 export function nextStep(facts: PlanFacts, snapshot: KnownDrbd, resource: Resource): NextStep {
   const { state, saved, stalls, refusals, copies, hasFirewall, firstReadAtMs, nowMs } = facts
@@ -72,11 +72,11 @@ export function blockedConnections(
 ): readonly Connection[] {
   const expected = snapshot.cutAtMs && afterCut(resource, facts.saved.memory, snapshot.cutAtMs, readAtMsOf(snapshot, resource.name))
   const holdsOf = (one: Resource) => [holdOf(facts, membership, one), holdOf(facts, membership, one, waitingWriters)]
-  const unguarded = unguardedPeers(facts, membership, resource)
-  const held = [...holdsOf(resource), ...(expected ? holdsOf(expected) : []), facts.unready, unguarded]
+  const held = [...holdsOf(resource), ...(expected ? holdsOf(expected) : []), facts.unready]
   if (held.every(({ size }) => size === 0) && fencedNodes(membership).length + facts.saved.touched.size === 0) return []
   const views = [resource, ...(expected ? [expected] : [])].map((one) => connectionView(facts, membership, one))
-  const isKeptOut = (peer: string): boolean => views.some((view) => targetState(view, peer) === 'disconnected')
+  const isKeptOut = (peer: string): boolean =>
+    views[0]?.unguarded.has(peer) === true || views.some((view) => targetState(view, peer) === 'disconnected')
   return resource.connections.filter(({ peer }) => held.some((peers) => peers.has(peer)) || isKeptOut(peer))
 }
 

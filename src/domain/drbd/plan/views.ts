@@ -220,7 +220,7 @@ export function holdOf(facts: PlanFacts, membership: Membership, resource: Resou
  * A diskless node reads from any replica that calls itself UpToDate, and only its agent prevents that (`mayBeRead`). After a boot, DRBD can
  * connect before that agent runs. So a fenced replica keeps out a diskless node until its agent reports the volume.
  */
-export function unguardedPeers(facts: PlanFacts, membership: Membership, resource: Resource): ReadonlySet<string> {
+function unguardedPeers(facts: PlanFacts, membership: Membership, resource: Resource): ReadonlySet<string> {
   const isUncompared = (one: Connection): boolean => isDetachedPeer(one) || isAway(resource, one.peer)
   const mayBeBehind = namesOf(membership).fenced.has(facts.state.self.node) && resource.connections.some(isUncompared)
   if (!mayBeBehind || !hasDisk(resource, 'UpToDate')) return NOBODY
