@@ -94,3 +94,28 @@ test('a fenced replica stays out until the surviving writer is thawed', async ()
   await site.wait(3_500)
   expect(state()).toEqual([false, 'Connected'])
 })
+
+test.each([
+  ['a short cut of the storage network', 3_000, { path: 1 }],
+  ['a long cut of the storage network', 15_000, { path: 1 }],
+  ['a long cut of all networks', 15_000, {}],
+])('after %s, a writer without an agent reaches a fenced replica before the survivor does', async (_, forMs, only) => {
+  const volumes = Array.from({ length: 12 }, () => ({ home: 'a2', replicas: ['a1', 'b1'] }))
+  const site = new Site({ seed: 2, nodesOfRooms: [2, 2], paths: 2, hasReconnectRaces: true, volumes, rejoin: undefined })
+  await site.wait(10_000)
+  site.apply({ kind: 'cut', from: 'a', to: 'b', isOneWay: false })
+  await site.wait(40_000)
+  site.apply({ kind: 'heal' })
+  await site.wait(30_000)
+  site.apply({ kind: 'leave', target: 'a2', backMs: 60_000 })
+  await site.wait(11_000)
+  site.apply({ kind: 'cut', from: 'a', to: 'b', isOneWay: false, ...only })
+  await site.wait(forMs)
+  site.apply({ kind: 'heal' })
+  await site.wait(15_000)
+  const replicas = site.world.volumes.map((volume) => [0, 2].map((node) => meshSideOn(volume, node)?.disk))
+  const connections = site.world.volumes.map((volume) => endTo(meshSideOn(volume, 0) as MeshSide, 2)?.connection)
+  expect([site.world.nodes[1]?.state, site.members[2]?.standing]).toEqual([undefined, 'fenced'])
+  expect([site.suspects, site.writers]).toEqual([[], volumes.map(() => 'a2')])
+  expect([replicas, connections]).toEqual([volumes.map(() => ['UpToDate', 'UpToDate']), volumes.map(() => 'Connected')])
+})

@@ -40,6 +40,7 @@ const repair = fc.record(
     isUnready: yes,
     isDiffering: yes,
     hasCut: yes,
+    isPeerPrimary: yes,
     priority: fc.integer(),
   },
   { requiredKeys: [] },

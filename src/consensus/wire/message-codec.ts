@@ -305,6 +305,7 @@ function writeRepair(out: ByteWriter, { repair = {}, resync }: StorageEntry): vo
       repair.isUnready === true,
       repair.isDiffering === true,
       repair.hasCut === true,
+      repair.isPeerPrimary === true,
     ),
   )
   if (priority !== undefined) out.real(priority)
@@ -326,6 +327,7 @@ function readRepair(from: ByteReader): Pick<StorageEntry, 'repair' | 'resync'> {
     ...(flag(11) && { isUnready: true }),
     ...(flag(12) && { isDiffering: true }),
     ...(flag(13) && { hasCut: true }),
+    ...(flag(14) && { isPeerPrimary: true }),
     ...(flag(9) && { priority: from.real() }),
   }
   if (!flag(7)) return { repair }

@@ -240,9 +240,9 @@ describe('a diskless node whose agent does not report the volume', () => {
   const apart = volumeWith({ b1: AWAY, b2: { ...WRITER, ...AWAY } })
   const ownFence = fencing(first, 'a1')
 
-  function factsWith(membership, end?: Partial<StorageEntry>) {
+  function factsWith(membership, end?: Partial<StorageEntry>, reporter = 'b2') {
     const facts = planFactsOf(membership, kept)
-    const { node, incarnation } = memberOf(membership, 'b2')
+    const { node, incarnation } = memberOf(membership, reporter)
     const entries = end ? [storageEntry('a1', { ...end, resource: apart.name })] : []
     const report = { kind: 'storage-report', epoch: membership.epoch, sequence: 1, page: 0, pages: 1, entries } as const
     return { ...facts, reports: withPage(NO_REPORTS, { node, incarnation, life: '1' }, report, facts.nowMs) }
@@ -253,6 +253,12 @@ describe('a diskless node whose agent does not report the volume', () => {
   test('is kept out by a fenced replica until that report, which must show the volume as up', () => {
     const ends = [undefined, { isClient: false }, { isClient: true }]
     expect(ends.map((end) => blocked(factsWith(ownFence, end)))).toEqual([['b2'], ['b2'], []])
+  })
+
+  test('is not kept out while another node reports it as Primary', () => {
+    const repair = { isPeerPrimary: true } as const
+    const ends = [{ peer: 'b2', repair }, { peer: 'b2' }, { peer: 'a2', repair }]
+    expect(ends.map((end) => blocked(factsWith(ownFence, end, 'b1')))).toEqual([[], ['b2'], ['b2']])
   })
 
   test('is not kept out by an unfenced replica without a permit, which would otherwise meet the other replica first', () => {

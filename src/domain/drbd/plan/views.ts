@@ -54,14 +54,7 @@ import {
 } from '../volume/saved-verdicts.ts'
 import type { SavedVolume } from '../volume/saved-volume.ts'
 import type { KeptReplicas } from '../volume/state-file.ts'
-import {
-  DEFAULT_PING,
-  MAX_GENERATION_WAIT_MS,
-  MAX_REPLICA_WAIT_MS,
-  MAX_SECOND_THAW_MS,
-  NEW_EPOCH_GRACE_MS,
-  STALE_READS_MARGIN_MS,
-} from '../times.ts'
+import { DEFAULT_PING, MAX_REPLICA_WAIT_MS, MAX_SECOND_THAW_MS, NEW_EPOCH_GRACE_MS, STALE_READS_MARGIN_MS } from '../times.ts'
 
 /** Everything that the plan of one volume depends on, besides its reading. */
 export interface PlanFacts {
@@ -180,14 +173,13 @@ function isTooEarly(facts: PlanFacts, membership: Membership, resource: Resource
   const fenceOf = (peer: string) => (fenced.has(peer) ? memberOf(membership, peer as NodeId)?.lastFence : undefined)
   const heardForMs = (peer: string): number => nowMs - Math.max(learnedAtMs, facts.firstReports?.get(peer)?.receivedAtMs ?? -Infinity)
   if (formatOf(membership) >= FORMAT_WITH_VERDICTS && awaitsSource({ resource, fenceOf, reportOf, heardForMs }, lost)) return true
-  // The time does not count from the fence, because the takeover may get its proof only with the node's return.
-  const lostForMs = nowMs - lostAtMsOf(memory, node, nowMs)
-  if (Math.min(heardForMs(node), lostForMs) >= MAX_GENERATION_WAIT_MS || !isStillCurrent(saved.verdict, membership, self)) return false
+  if (!isStillCurrent(saved.verdict, membership, self)) return false
   const statedFreezeMode = statedPeers(saved, membership)
   return awaitsGeneration(
     { resource: withoutOwnPromotion(facts, resource), self, memory, fenced, statedFreezeMode, reportOf },
     facts.isNewGenerationDue,
     lost,
+    heardForMs(node),
     nowMs,
   )
 }
@@ -218,14 +210,18 @@ export function holdOf(facts: PlanFacts, membership: Membership, resource: Resou
 
 /**
  * A diskless node reads from any replica that calls itself UpToDate, and only its agent prevents that (`mayBeRead`). After a boot, DRBD can
- * connect before that agent runs. So a fenced replica keeps out a diskless node until its agent reports the volume.
+ * connect before that agent runs. So a fenced replica keeps out a diskless node until its agent reports the volume, or another node
+ * reports it as Primary. A writer has its data generation already, and stays frozen while it is kept out.
  */
 function unguardedPeers(facts: PlanFacts, membership: Membership, resource: Resource): ReadonlySet<string> {
   const isUncompared = (one: Connection): boolean => isDetachedPeer(one) || isAway(resource, one.peer)
   const mayBeBehind = namesOf(membership).fenced.has(facts.state.self.node) && resource.connections.some(isUncompared)
   if (!mayBeBehind || !hasDisk(resource, 'UpToDate')) return NOBODY
+  const reportOf = (peer: string) => reportOn(facts, membership, resource.name, peer)
+  const isWriter = (peer: string): boolean =>
+    resource.connections.some((one) => reportOf(one.peer)?.some((end) => end.peer === peer && end.repair?.isPeerPrimary))
   const isUnguarded = (peer: string): boolean =>
-    namesOf(membership).members.has(peer) && reportOn(facts, membership, resource.name, peer)?.[0]?.isClient !== true
+    namesOf(membership).members.has(peer) && reportOf(peer)?.[0]?.isClient !== true && !isWriter(peer)
   return setOf(resource.connections.filter((one) => isDisklessPeer(one) && isUnguarded(one.peer)).map(({ peer }) => peer))
 }
 

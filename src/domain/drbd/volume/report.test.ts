@@ -304,6 +304,13 @@ describe('the entry for a connected peer', () => {
   })
 })
 
+test('a report names the writer only while a peer of the volume is fenced', () => {
+  const resource = volumeWith({ b1: {}, a1: { peerRole: 'Primary' } })
+  const writersIn = (membership: Membership) =>
+    entriesOf(resource, { ...membership, format: 5 }).filter(({ repair }) => repair?.isPeerPrimary)
+  expect([writersIn(fenced), writersIn(first)]).toMatchObject([[{ peer: 'a1' }], []])
+})
+
 describe('a resync target', () => {
   const entryOf = (connectionState: 'StandAlone' | 'Connecting', saved: SavedVolume, diskState: DiskState = 'Inconsistent') => {
     const resource = replica({ connectionState })

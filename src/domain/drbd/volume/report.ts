@@ -96,6 +96,7 @@ export function ownEntries(replica: OwnReplica, isCurrent: boolean, snapshot: Kn
   )
   // After a boot, LINSTOR attaches the disk only just before it connects.
   const isComingUp = (memory?.size ?? 0) > removed.length && connections.every(({ isBeingSetUp }) => isBeingSetUp)
+  const hasFencedPeer = connections.some(({ peer }) => fenced.has(peer))
   const peers = [...connections.map(({ peer }) => peer), ...removed]
   return (peers.length === 0 ? [''] : peers).map((peer, index) => {
     const connection = connections[index]
@@ -120,7 +121,7 @@ export function ownEntries(replica: OwnReplica, isCurrent: boolean, snapshot: Kn
       ...(hasDiskFlags && hasSkipped(replica, peer, connection) && { isPeerSkipped: true }),
       ...(hasDiskFlags && isDetached(resource) && !isComingUp && { isDetached: true }),
       ...(hasLosses && isConnected && { losses: connection.losses ?? 0 }),
-      ...(hasDiskFlags && repairFields(replica, peer, connection, isKeptOut && isCut)),
+      ...(hasDiskFlags && repairFields(replica, peer, connection, isKeptOut && isCut, hasFencedPeer)),
       ...(hasVerdicts && {
         verdict: {
           isCurrent,
@@ -156,6 +157,7 @@ function repairFields(
   peer: string,
   connection: Connection | undefined,
   isCut: boolean,
+  hasFencedPeer: boolean,
 ): Pick<StorageEntry, 'repair' | 'resync'> {
   const { resource, saved, isSuspicionSaved = false, resync, heldWrite, overruled, priority = 0 } = replica
   // The requests of a frozen writer wait for no fault of the peer.
@@ -175,6 +177,7 @@ function repairFields(
       !waiting &&
       connection.signals?.returnedInTime !== undefined && { hasMissedNothing: true }),
     ...(connection !== undefined && isPausedHere(connection) && { isPaused: true }),
+    ...(hasFencedPeer && connection?.peerRole === 'Primary' && { isPeerPrimary: true }),
     ...(resource.role === 'Primary' && priority !== 0 && { priority }),
   }
   if (resync?.source !== peer) return { repair }
