@@ -67,8 +67,9 @@ export function installAgent(directory: string, node: string, bundle: string): v
 function configure(options: SetupOptions, node: string): void {
   const file = join(options.directory, `${node}.yaml`)
   const configuration = parse(readFileSync(file, 'utf8')) as object
+  // The grace period is no key of `timings`, and applies to no DRBD volume.
   const timings = Object.entries(stretchAll(options, TIMINGS)).filter(
-    ([name, value]) => value !== defaultTimings[name as keyof typeof defaultTimings],
+    ([name, value]) => name !== 'unmountGraceMs' && value !== defaultTimings[name as keyof typeof defaultTimings],
   )
   const failover = { ...stretchAll(options, FAILOVER), rejoin: { rooms: 'automatic' } }
   writeFileSync(file, stringify({ ...configuration, timings: Object.fromEntries(timings), failover }))
