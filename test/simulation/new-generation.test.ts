@@ -96,10 +96,11 @@ test('a fenced replica stays out until the surviving writer is thawed', async ()
 })
 
 test.each([
-  ['a short cut of the storage network', 3_000, { path: 1 }],
-  ['a long cut of the storage network', 15_000, { path: 1 }],
-  ['a long cut of all networks', 15_000, {}],
-])('after %s, a writer without an agent reaches a fenced replica before the survivor does', async (_, forMs, only) => {
+  ['a short cut of the storage network', 11_000, 3_000, { path: 1 }],
+  ['a cut that begins while its last report still counts', 1_000, 5_000, { path: 1 }],
+  ['a long cut of the storage network', 11_000, 15_000, { path: 1 }],
+  ['a long cut of all networks', 11_000, 15_000, {}],
+])('after %s, a writer without an agent reaches a fenced replica before the survivor does', async (_, afterMs, forMs, only) => {
   const volumes = Array.from({ length: 12 }, () => ({ home: 'a2', replicas: ['a1', 'b1'] }))
   const site = new Site({ seed: 2, nodesOfRooms: [2, 2], paths: 2, hasReconnectRaces: true, volumes, rejoin: undefined })
   await site.wait(10_000)
@@ -108,7 +109,7 @@ test.each([
   site.apply({ kind: 'heal' })
   await site.wait(30_000)
   site.apply({ kind: 'leave', target: 'a2', backMs: 60_000 })
-  await site.wait(11_000)
+  await site.wait(afterMs)
   site.apply({ kind: 'cut', from: 'a', to: 'b', isOneWay: false, ...only })
   await site.wait(forMs)
   site.apply({ kind: 'heal' })
@@ -118,4 +119,17 @@ test.each([
   expect([site.world.nodes[1]?.state, site.members[2]?.standing]).toEqual([undefined, 'fenced'])
   expect([site.suspects, site.writers]).toEqual([[], volumes.map(() => 'a2')])
   expect([replicas, connections]).toEqual([volumes.map(() => ['UpToDate', 'UpToDate']), volumes.map(() => 'Connected')])
+})
+
+test('a fenced replica resyncs without waiting for a writer that resumed before its agent stopped', async () => {
+  const site = new Site({ nodesOfRooms: [2, 2], volumes: [{ home: 'a2', replicas: ['a1', 'b1'] }] })
+  await site.wait(10_000)
+  site.apply({ kind: 'cut', from: 'a', to: 'b', isOneWay: false })
+  await site.wait(8_000)
+  site.apply({ kind: 'leave', target: 'a2', backMs: 60_000 })
+  await site.wait(12_000)
+  site.apply({ kind: 'heal' })
+  await site.wait(20_000)
+  const { connection } = endTo(meshSideOn(site.world.volumes[0] as Mesh, 0) as MeshSide, 2) ?? {}
+  expect([site.writers, connection]).toEqual([['a2'], 'Connected'])
 })

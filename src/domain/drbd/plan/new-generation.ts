@@ -7,7 +7,7 @@
  */
 import type { StorageEntry } from '../../../consensus/wire/storage-report.ts'
 import type { NextStep } from '../commands.ts'
-import { type Connection, hasDisk, isConnectedUpToDate, isDisklessPeer, type Resource } from '../model.ts'
+import { type Connection, hasDisk, isConnectedUpToDate, isDisklessPeer, markedKib, type Resource } from '../model.ts'
 import { CUT_SPREAD_MS, MAX_GENERATION_WAIT_MS, MAX_HOLD_MS } from '../times.ts'
 import { optionsOf } from '../volume/freeze-mode.ts'
 import { lostAtMsOf, type ReplicaMemory } from '../volume/memory.ts'
@@ -57,22 +57,28 @@ const wasFrozen = ({ resource, memory, fenced, statedFreezeMode }: Omit<Generati
       ((isDisklessPeer(one) || hasDisk(one, 'Inconsistent')) && memory.get(one.peer)?.primaryInEpoch === undefined),
   )
 
-/**
- * Whether a current replica keeps this fenced one out, because the generation is about to start.
- * @param heardForMs since that node's first report in this epoch. The takeover may get its proof only with the node's return
- */
-export function awaitsGeneration(facts: GenerationFacts, isDue: boolean, lost: Connection, heardForMs: number, nowMs: number): boolean {
-  const { resource, memory, reportOf } = facts
+interface ReportTimes {
+  /** Since the fenced node's first report in this epoch. The takeover may get its proof only with that node's return. */
+  readonly heardForMs: number
+  readonly reportedAtMs: (peer: string) => number
+  readonly nowMs: number
+}
+
+/** Whether a current replica keeps this fenced one out, because the generation is about to start. */
+export function awaitsGeneration(facts: GenerationFacts, isDue: boolean, lost: Connection, times: ReportTimes): boolean {
+  const { resource, memory } = facts
+  const { heardForMs, reportedAtMs, nowMs } = times
   if (lost.connectionState === 'Connected' || isDisklessPeer(lost) || resource.role === 'Primary' || !wasFrozen(facts)) return false
   const lostAtMs = lostAtMsOf(memory, lost.peer, nowMs)
   // A writer that has lost this replica too resumes in its old generation, and waits for the fenced one (survivor.ts).
   const writers = resource.connections.filter(
     ({ peer, peerRole }) => peerRole === 'Primary' && (memory.get(peer)?.connectedAtMs ?? Infinity) <= lostAtMs,
   )
-  // Without its agent, a writer resumes only when it reaches the lost replica.
+  const reportOf = (peer: string) => (reportedAtMs(peer) > lostAtMs ? facts.reportOf(peer) : undefined)
+  // Without its agent, a frozen writer resumes only when it reaches the lost replica. Marks show that it has resumed.
   const needsLost = ({ peer }: Connection): boolean =>
     reportOf(peer) === undefined && reportOf(lost.peer)?.some((end) => end.peer === peer && end.isConnected) !== true
-  if (nowMs - lostAtMs < MAX_HOLD_MS && writers.some(needsLost)) return true
+  if (nowMs - lostAtMs < MAX_HOLD_MS && markedKib(lost) === 0 && writers.some(needsLost)) return true
   // The writer notices the same cut by its own timer.
   const startsAtThaw = ({ peer }: Connection): boolean =>
     nowMs - lostAtMs < CUT_SPREAD_MS || reportOf(peer)?.some(({ isFrozen }) => isFrozen) !== false

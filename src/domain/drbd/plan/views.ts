@@ -179,8 +179,7 @@ function isTooEarly(facts: PlanFacts, membership: Membership, resource: Resource
     { resource: withoutOwnPromotion(facts, resource), self, memory, fenced, statedFreezeMode, reportOf },
     facts.isNewGenerationDue,
     lost,
-    heardForMs(node),
-    nowMs,
+    { heardForMs: heardForMs(node), reportedAtMs: (peer) => reportedAtMs(facts, peer), nowMs },
   )
 }
 
@@ -211,7 +210,7 @@ export function holdOf(facts: PlanFacts, membership: Membership, resource: Resou
 /**
  * A diskless node reads from any replica that calls itself UpToDate, and only its agent prevents that (`mayBeRead`). After a boot, DRBD can
  * connect before that agent runs. So a fenced replica keeps out a diskless node until its agent reports the volume, or another node
- * reports it as Primary. A writer has its data generation already, and stays frozen while it is kept out.
+ * reports it as a writer that has not left this replica behind. That writer stays frozen while it is kept out.
  */
 function unguardedPeers(facts: PlanFacts, membership: Membership, resource: Resource): ReadonlySet<string> {
   const isUncompared = (one: Connection): boolean => isDetachedPeer(one) || isAway(resource, one.peer)
@@ -311,8 +310,10 @@ export function reportOn(
 
 function timedReportOn(facts: PlanFacts, membership: Membership, resource: string, node: string): PeerReport | undefined {
   const ends = reportOn(facts, membership, resource, node)
-  return ends && { ends, receivedAtMs: facts.reports.complete.get(node as NodeId)?.receivedAtMs ?? -Infinity }
+  return ends && { ends, receivedAtMs: reportedAtMs(facts, node) }
 }
+
+const reportedAtMs = ({ reports }: PlanFacts, node: string): number => reports.complete.get(node as NodeId)?.receivedAtMs ?? -Infinity
 
 /** Whether a node reports in the present epoch that it is not Primary. */
 const isIdle = (facts: PlanFacts, membership: Membership, resource: string, node: string): boolean =>

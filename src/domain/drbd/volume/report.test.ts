@@ -304,11 +304,10 @@ describe('the entry for a connected peer', () => {
   })
 })
 
-test('a report names the writer only while a peer of the volume is fenced', () => {
-  const resource = volumeWith({ b1: {}, a1: { peerRole: 'Primary' } })
-  const writersIn = (membership: Membership) =>
-    entriesOf(resource, { ...membership, format: 5 }).filter(({ repair }) => repair?.isPeerPrimary)
-  expect([writersIn(fenced), writersIn(first)]).toMatchObject([[{ peer: 'a1' }], []])
+test('a report names the writer only while a peer of the volume is fenced, and lacks no marked block', () => {
+  const writersIn = (membership: Membership, b1: End) =>
+    entriesOf(volumeWith({ b1, a1: { peerRole: 'Primary' } }), { ...membership, format: 5 }).filter(({ repair }) => repair?.isPeerPrimary)
+  expect([writersIn(fenced, {}), writersIn(fenced, { outOfSyncKib: 4 }), writersIn(first, {})]).toMatchObject([[{ peer: 'a1' }], [], []])
 })
 
 describe('a resync target', () => {

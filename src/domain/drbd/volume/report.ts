@@ -96,7 +96,8 @@ export function ownEntries(replica: OwnReplica, isCurrent: boolean, snapshot: Kn
   )
   // After a boot, LINSTOR attaches the disk only just before it connects.
   const isComingUp = (memory?.size ?? 0) > removed.length && connections.every(({ isBeingSetUp }) => isBeingSetUp)
-  const hasFencedPeer = connections.some(({ peer }) => fenced.has(peer))
+  const fencedPeers = connections.filter(({ peer }) => fenced.has(peer))
+  const namesWriter = fencedPeers.length > 0 && fencedPeers.every((one) => markedKib(one) === 0)
   const peers = [...connections.map(({ peer }) => peer), ...removed]
   return (peers.length === 0 ? [''] : peers).map((peer, index) => {
     const connection = connections[index]
@@ -121,7 +122,7 @@ export function ownEntries(replica: OwnReplica, isCurrent: boolean, snapshot: Kn
       ...(hasDiskFlags && hasSkipped(replica, peer, connection) && { isPeerSkipped: true }),
       ...(hasDiskFlags && isDetached(resource) && !isComingUp && { isDetached: true }),
       ...(hasLosses && isConnected && { losses: connection.losses ?? 0 }),
-      ...(hasDiskFlags && repairFields(replica, peer, connection, isKeptOut && isCut, hasFencedPeer)),
+      ...(hasDiskFlags && repairFields(replica, peer, connection, isKeptOut && isCut, namesWriter)),
       ...(hasVerdicts && {
         verdict: {
           isCurrent,
@@ -157,7 +158,7 @@ function repairFields(
   peer: string,
   connection: Connection | undefined,
   isCut: boolean,
-  hasFencedPeer: boolean,
+  namesWriter: boolean,
 ): Pick<StorageEntry, 'repair' | 'resync'> {
   const { resource, saved, isSuspicionSaved = false, resync, heldWrite, overruled, priority = 0 } = replica
   // The requests of a frozen writer wait for no fault of the peer.
@@ -177,7 +178,7 @@ function repairFields(
       !waiting &&
       connection.signals?.returnedInTime !== undefined && { hasMissedNothing: true }),
     ...(connection !== undefined && isPausedHere(connection) && { isPaused: true }),
-    ...(hasFencedPeer && connection?.peerRole === 'Primary' && { isPeerPrimary: true }),
+    ...(namesWriter && connection?.peerRole === 'Primary' && { isPeerPrimary: true }),
     ...(resource.role === 'Primary' && priority !== 0 && { priority }),
   }
   if (resync?.source !== peer) return { repair }
