@@ -64,7 +64,7 @@ export interface StorageEntry {
     readonly isPaused?: true
     /** This resync target has cut the fenced peer by force. Unlike `isCutByForce`, that says nothing about the peer's freeze mode. */
     readonly hasCut?: true
-    /** The peer is connected and Primary. Sent only while the volume has a fenced peer, and no block is marked for one. */
+    /** The peer is connected and Primary. Only an UpToDate replica sends it, while it has a fenced peer and no marks for one. */
     readonly isPeerPrimary?: true
     /** The priority of this writer's pods, while some replica is suspect. The default is 0. */
     readonly priority?: number

@@ -209,8 +209,8 @@ export function holdOf(facts: PlanFacts, membership: Membership, resource: Resou
 
 /**
  * A diskless node reads from any replica that calls itself UpToDate, and only its agent prevents that (`mayBeRead`). After a boot, DRBD can
- * connect before that agent runs. So a fenced replica keeps out a diskless node until its agent reports the volume, or another node
- * reports it as a writer that has not left this replica behind. That writer stays frozen while it is kept out.
+ * connect before that agent runs. So a fenced replica keeps out a diskless node until its agent reports the volume, or another
+ * replica reports it as Primary. That writer may be frozen until it connects.
  */
 function unguardedPeers(facts: PlanFacts, membership: Membership, resource: Resource): ReadonlySet<string> {
   const isUncompared = (one: Connection): boolean => isDetachedPeer(one) || isAway(resource, one.peer)

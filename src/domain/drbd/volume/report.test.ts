@@ -304,10 +304,13 @@ describe('the entry for a connected peer', () => {
   })
 })
 
-test('a report names the writer only while a peer of the volume is fenced, and lacks no marked block', () => {
-  const writersIn = (membership: Membership, b1: End) =>
-    entriesOf(volumeWith({ b1, a1: { peerRole: 'Primary' } }), { ...membership, format: 5 }).filter(({ repair }) => repair?.isPeerPrimary)
-  expect([writersIn(fenced, {}), writersIn(fenced, { outOfSyncKib: 4 }), writersIn(first, {})]).toMatchObject([[{ peer: 'a1' }], [], []])
+test('only an UpToDate replica names the writer, while it has a fenced peer and no marks for it', () => {
+  const writersIn = (membership: Membership, b1: End, disk: DiskState = 'UpToDate') =>
+    entriesOf(volumeWith({ b1, a1: { peerRole: 'Primary' } }, { disk }), { ...membership, format: 5 }).filter(
+      ({ repair }) => repair?.isPeerPrimary,
+    )
+  expect(writersIn(fenced, {})).toMatchObject([{ peer: 'a1' }])
+  expect([writersIn(fenced, { outOfSyncKib: 4 }), writersIn(fenced, {}, 'Diskless'), writersIn(first, {})]).toEqual([[], [], []])
 })
 
 describe('a resync target', () => {

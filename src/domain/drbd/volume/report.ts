@@ -97,7 +97,7 @@ export function ownEntries(replica: OwnReplica, isCurrent: boolean, snapshot: Kn
   // After a boot, LINSTOR attaches the disk only just before it connects.
   const isComingUp = (memory?.size ?? 0) > removed.length && connections.every(({ isBeingSetUp }) => isBeingSetUp)
   const fencedPeers = connections.filter(({ peer }) => fenced.has(peer))
-  const namesWriter = fencedPeers.length > 0 && fencedPeers.every((one) => markedKib(one) === 0)
+  const namesWriter = hasDisk(resource, 'UpToDate') && fencedPeers.length > 0 && fencedPeers.every((one) => markedKib(one) === 0)
   const peers = [...connections.map(({ peer }) => peer), ...removed]
   return (peers.length === 0 ? [''] : peers).map((peer, index) => {
     const connection = connections[index]
