@@ -11,6 +11,7 @@ import { type Connection, hasDisk, isConnectedUpToDate, isDisklessPeer, markedKi
 import { CUT_SPREAD_MS, MAX_GENERATION_WAIT_MS, MAX_HOLD_MS } from '../times.ts'
 import { optionsOf } from '../volume/freeze-mode.ts'
 import { lostAtMsOf, type ReplicaMemory } from '../volume/memory.ts'
+import type { PeerReport } from '../volume/suspicion.ts'
 import type { SurvivorView } from './survivor-view.ts'
 
 /** Not saved, because a second attempt changes nothing. */
@@ -60,21 +61,29 @@ const wasFrozen = ({ resource, memory, fenced, statedFreezeMode }: Omit<Generati
 interface ReportTimes {
   /** Since the fenced node's first report in this epoch. The takeover may get its proof only with that node's return. */
   readonly heardForMs: number
-  readonly reportedAtMs: (peer: string) => number
+  readonly timedReportOf: (peer: string) => PeerReport | undefined
   readonly nowMs: number
 }
 
 /** Whether a current replica keeps this fenced one out, because the generation is about to start. */
-export function awaitsGeneration(facts: GenerationFacts, isDue: boolean, lost: Connection, times: ReportTimes): boolean {
+export function awaitsGeneration(
+  facts: Omit<GenerationFacts, 'self' | 'reportOf'>,
+  isDue: boolean,
+  lost: Connection,
+  times: ReportTimes,
+): boolean {
   const { resource, memory } = facts
-  const { heardForMs, reportedAtMs, nowMs } = times
+  const { heardForMs, timedReportOf, nowMs } = times
   if (lost.connectionState === 'Connected' || isDisklessPeer(lost) || resource.role === 'Primary' || !wasFrozen(facts)) return false
   const lostAtMs = lostAtMsOf(memory, lost.peer, nowMs)
   // A writer that has lost this replica too resumes in its old generation, and waits for the fenced one (survivor.ts).
   const writers = resource.connections.filter(
     ({ peer, peerRole }) => peerRole === 'Primary' && (memory.get(peer)?.connectedAtMs ?? Infinity) <= lostAtMs,
   )
-  const reportOf = (peer: string) => (reportedAtMs(peer) > lostAtMs ? facts.reportOf(peer) : undefined)
+  const reportOf = (peer: string) => {
+    const report = timedReportOf(peer)
+    return report && report.receivedAtMs > lostAtMs ? report.ends : undefined
+  }
   // Without its agent, a frozen writer resumes only when it reaches the lost replica. Marks show that it has resumed.
   const needsLost = ({ peer }: Connection): boolean =>
     reportOf(peer) === undefined && reportOf(lost.peer)?.some((end) => end.peer === peer && end.isConnected) !== true

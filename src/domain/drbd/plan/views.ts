@@ -176,10 +176,10 @@ function isTooEarly(facts: PlanFacts, membership: Membership, resource: Resource
   if (!isStillCurrent(saved.verdict, membership, self)) return false
   const statedFreezeMode = statedPeers(saved, membership)
   return awaitsGeneration(
-    { resource: withoutOwnPromotion(facts, resource), self, memory, fenced, statedFreezeMode, reportOf },
+    { resource: withoutOwnPromotion(facts, resource), memory, fenced, statedFreezeMode },
     facts.isNewGenerationDue,
     lost,
-    { heardForMs: heardForMs(node), reportedAtMs: (peer) => reportedAtMs(facts, peer), nowMs },
+    { heardForMs: heardForMs(node), timedReportOf: (peer) => timedReportOn(facts, membership, resource.name, peer), nowMs },
   )
 }
 
@@ -310,10 +310,8 @@ export function reportOn(
 
 function timedReportOn(facts: PlanFacts, membership: Membership, resource: string, node: string): PeerReport | undefined {
   const ends = reportOn(facts, membership, resource, node)
-  return ends && { ends, receivedAtMs: reportedAtMs(facts, node) }
+  return ends && { ends, receivedAtMs: facts.reports.complete.get(node as NodeId)?.receivedAtMs ?? -Infinity }
 }
-
-const reportedAtMs = ({ reports }: PlanFacts, node: string): number => reports.complete.get(node as NodeId)?.receivedAtMs ?? -Infinity
 
 /** Whether a node reports in the present epoch that it is not Primary. */
 const isIdle = (facts: PlanFacts, membership: Membership, resource: string, node: string): boolean =>
