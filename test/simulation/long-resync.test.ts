@@ -296,7 +296,7 @@ describe('a room that is lost while one of its two replicas resyncs from the oth
     return site
   }
   const halfCopies = ({ world }: Site): number =>
-    world.volumes.flatMap(({ sides }) => sides.filter(({ signals }) => signals.resyncAbandoned !== undefined)).length
+    world.volumes.flatMap(({ sides }) => sides.filter(({ signals }) => signals.resyncCutShort !== undefined)).length
 
   test('leaves no VM down, although the target has not confirmed the surviving replica', async () => {
     const site = await resyncingSite()

@@ -94,8 +94,8 @@ export interface Signals {
   readonly fullCopyBegan?: number
   /** That resync fills a disk which was attached while a peer was Primary. */
   readonly diskReplaced?: number
-  /** A resync to this node stopped before its end, and the handshake of a second source had erased what else shows the missing blocks. */
-  readonly resyncAbandoned?: number
+  /** DRBD has erased the marks of an unfinished resync to this node, and continues without them. */
+  readonly resyncCutShort?: number
 }
 
 export interface PeerSignals {

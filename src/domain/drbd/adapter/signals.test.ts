@@ -88,21 +88,6 @@ test('a detach is a disturbance at both ends', () => {
   expect(signalsIn('marked-copy', detach)).toMatchObject({ a1: ['resyncedTo b1', 'disturbed'], b1: ['resyncedFrom a1', 'disturbed'] })
 })
 
-test('a resync is abandoned only if a second source has erased the marks, and takes over', () => {
-  const recordings = ['target-returns-first', 'source-returns-first', 'first-source-finishes']
-  expect(recordings.map((name) => signalsIn(name)['b1']?.includes('resyncAbandoned'))).toEqual([true, false, false])
-})
-
-test('a resync is also abandoned if it was paused during that handshake', () => {
-  const of = (id: number, fields: string) => `change peer-device name:v0b1 peer-node-id:${id} volume:0 ${fields}\n`
-  const handshake =
-    of(3, 'replication:PausedSyncT out-of-sync:3072') + of(0, 'out-of-sync:3600') + of(0, 'replication:WFBitMapT out-of-sync:0')
-  const isAbandoned = (end: string) => signalsIn('marked-copy', handshake + end)['b1']?.includes('resyncAbandoned')
-  const finished = of(3, 'replication:SyncTarget out-of-sync:3072') + of(3, 'replication:Established out-of-sync:0')
-  const ends = [of(3, 'replication:Established out-of-sync:3072'), of(3, 'replication:Established'), finished]
-  expect(ends.map(isAbandoned)).toEqual([true, true, false])
-})
-
 test('a resync of no block is no copy', () => {
   const empty = 'change peer-device name:v0a1 peer-node-id:1 volume:0 replication:SyncTarget out-of-sync:0'
   expect(signalsIn('marked-copy', empty)['a1']).toEqual(['resyncedTo b1'])

@@ -1,5 +1,6 @@
 /** Recognizes the sequences of events that no reading of `drbdsetup status` shows (see `Signals`). Pure. */
 import type { PeerSignals, Resource, Signals } from '../model.ts'
+import { ErasedMarks } from './erased-marks.ts'
 import type { Event } from './events2.ts'
 
 /** The last printed fields of one object. */
@@ -18,6 +19,8 @@ interface Followed {
   readonly peers: Map<number, Peer>
   /** By volume. */
   readonly devices: Map<string, Fields>
+  /** By volume. */
+  readonly marks: Map<string, ErasedMarks>
   signals: Signals
   /** The Primary whose connection the previous event announced. DRBD prints one change of state as several events in a row. */
   newPrimary: Peer | undefined
@@ -29,7 +32,7 @@ interface Followed {
   isAttachedInUse?: boolean
 }
 
-const PEER_DEVICE_FIELDS: ReadonlySet<string> = new Set(['replication', 'peer-disk', 'resync-suspended', 'out-of-sync'])
+const PEER_DEVICE_FIELDS: ReadonlySet<string> = new Set(['replication', 'peer-disk', 'resync-suspended'])
 
 const isBehind = (disk: string | undefined): boolean => disk === 'Outdated' || disk === 'Inconsistent'
 
@@ -50,6 +53,8 @@ function entryIn<K, V>(map: Map<K, V>, key: K, create: () => V): V {
 
 const noFields = (): Fields => new Map()
 
+const marksOf = ({ marks }: Followed, volume: string): ErasedMarks => entryIn(marks, volume, () => new ErasedMarks())
+
 export class SignalDetector {
   readonly #resources = new Map<string, Followed>()
   /** Numbers keep growing when a resource is created again. */
@@ -61,7 +66,13 @@ export class SignalDetector {
     const [name, before] = [fields.get('name'), this.#last]
     if (name === undefined) return false
     const isKnown = this.#resources.has(name)
-    const followed = entryIn(this.#resources, name, () => ({ peers: new Map(), devices: new Map(), signals: {}, newPrimary: undefined }))
+    const followed = entryIn(this.#resources, name, () => ({
+      peers: new Map(),
+      devices: new Map(),
+      marks: new Map(),
+      signals: {},
+      newPrimary: undefined,
+    }))
     const { newPrimary } = followed
     followed.newPrimary = undefined
     if (object === 'resource') {
@@ -129,6 +140,7 @@ export class SignalDetector {
     const [was, disk] = [known.get('disk'), fields.get('disk')]
     if (newPrimary && isBehind(was) && disk === 'UpToDate') this.#rise(followed, newPrimary, 'raisedOwnDisk', was)
     if (isDetaching(was, disk)) this.#signal(followed, 'disturbed')
+    if (disk === 'Inconsistent' && was !== disk) marksOf(followed, fields.get('volume') ?? '').onInconsistentDisk()
     if (was === 'Diskless' && disk !== undefined)
       followed.isAttachedInUse = [...followed.peers.values()].some(({ connection }) => connection.get('role') === 'Primary')
     if (disk === 'UpToDate') followed.isAttachedInUse = false
@@ -143,7 +155,10 @@ export class SignalDetector {
     const isChanged = verb === 'change' && state !== undefined && (state === 'Connected') !== (connection.get('connection') === 'Connected')
     if (isChanged && connection.get('role') === 'Primary') this.#signal(followed, 'disturbed')
     if (role === 'Secondary' && connection.get('role') === 'Primary') this.#signal(followed, 'demoted')
-    if (isChanged && role === 'Primary') followed.newPrimary = peer
+    if (isChanged && role === 'Primary') {
+      followed.newPrimary = peer
+      for (const marks of followed.marks.values()) marks.onNewWriter()
+    }
     if (isChanged && (state === 'Disconnecting' || state === 'StandAlone')) this.#peerSignal(followed, peer, 'closedWhileUp')
     if (state === 'Connecting') peer.signals = { ...peer.signals, closedWhileUp: undefined }
     if (state !== undefined) connection.set('connection', state)
@@ -173,7 +188,8 @@ export class SignalDetector {
     // Beside a resync from one replica, DRBD runs an empty one from each other.
     if (isResync(replication) && fields.get('out-of-sync') !== '0')
       this.#peerSignal(followed, peer, replication === 'SyncTarget' ? 'resyncedFrom' : 'resyncedTo')
-    const isAllMarked = Number(fields.get('out-of-sync')) >= Number(followed.devices.get(volume)?.get('size'))
+    const sizeKib = Number(followed.devices.get(volume)?.get('size'))
+    const isAllMarked = Number(fields.get('out-of-sync')) >= sizeKib
     // DRBD can return to a source that has begun, and then copies only the rest. The initial dump does not show whether a paused one has.
     const isSecond = [...followed.peers.values()].some((other) => other !== peer && other.devices.get(volume)?.has('has-begun') === true)
     if (verb === 'exists' ? isTarget(replication) : replication === 'SyncTarget') known.set('has-begun', 'yes')
@@ -187,20 +203,8 @@ export class SignalDetector {
       if (followed.isAttachedInUse === true) this.#signal(followed, 'diskReplaced')
       followed.isAttachedInUse = false
     }
-    this.#followSources(followed, known, fields)
+    if (marksOf(followed, volume).onPeerDevice(Number(fields.get('peer-node-id')), fields, sizeKib))
+      this.#signal(followed, 'resyncCutShort')
     for (const [key, value] of fields) if (PEER_DEVICE_FIELDS.has(key)) known.set(key, value)
-  }
-
-  /** A second source can replace this node's marks for it by too few of its own. Only the running resync then knows what is missing. */
-  #followSources(followed: Followed, known: Fields, fields: Event['fields']): void {
-    // An event has no statistics if they are unchanged.
-    const [replication, markedKib] = [fields.get('replication'), Number(fields.get('out-of-sync') ?? known.get('out-of-sync'))]
-    if (replication === undefined) return
-    if (replication !== 'SyncTarget' && known.delete('is-needed') && markedKib > 0) this.#signal(followed, 'resyncAbandoned')
-    if (replication !== 'WFBitMapT' || !(markedKib < Number(known.get('out-of-sync')))) return
-    for (const { devices } of followed.peers.values()) {
-      const source = devices.get(fields.get('volume') ?? '')
-      if (source !== known && source && isTarget(source.get('replication'))) source.set('is-needed', 'yes')
-    }
   }
 }

@@ -38,10 +38,14 @@ describe('a replica becomes suspect', () => {
     expect([next(undefined, target, {}, ['a1']), next(undefined, target)]).toEqual(['full', undefined])
   })
 
-  test('in full if a resync was abandoned, unless a full copy has begun since', () => {
+  test('in full if DRBD erased the marks of its resync, unless a full copy has begun since', () => {
     const after = (before: Suspicion | undefined, fullCopyBegan?: number) =>
-      next(before, { ...healthy, signals: { resyncAbandoned: 3, fullCopyBegan, last: 4 } })
+      next(before, volumeWith({ a1: {}, b2: AWAY, a2: WRITER }, { signals: { resyncCutShort: 3, fullCopyBegan, last: 4 } }))
     expect([after(undefined), after(marks), after(copying, 2), after(undefined, 4)]).toEqual(['full', 'full', 'full', 'copying'])
+  })
+
+  test('for erased marks only if the volume has a third replica', () => {
+    expect(next(undefined, { ...healthy, signals: { resyncCutShort: 3, last: 3 } })).toBeUndefined()
   })
 
   test('in full if it is resynced from an Outdated replica beside a diskless writer', () => {

@@ -13,7 +13,7 @@
  *                  and another replica could serve that Primary
  *   none           it is Outdated and reaches the writer, and no resync begins          marks
  *   none           it returns from a fence with unshared writes (accusations.ts)         full
- *   any            a second source erased its marks, and the running resync stopped      full
+ *   any            DRBD erased the marks of its unfinished resync (erased-marks.ts)      full
  *   none           a peer accuses it, and marks cover the fault                          marks
  *   none, marks    a peer accuses it, and marks do not cover the fault                   full
  *   any            DRBD resyncs it from a suspect replica                                full
@@ -102,8 +102,7 @@ export function nextSuspicion(
     (before?.kind === 'copying' && one.volumes.some(({ replicationState }) => replicationState === 'SyncTarget') && markedKib(one) > 0)
   if (resource.connections.some((one) => isCopiedFrom(one) && isSuspect(one.peer)) || mayLosePendingWrites(reading)) return FULL
   const copied = resource.signals?.fullCopyBegan
-  const abandoned = resource.signals?.resyncAbandoned
-  if (isNew(abandoned, reading) && abandoned > (copied ?? 0)) return FULL
+  if ((cutShort(reading) ?? 0) > (copied ?? 0)) return FULL
   const known = before ?? arising(reading)
   const state = known && isNew(copied, reading) ? ({ kind: 'copying', signal: copied, sinceMs: nowMs } as const) : known
   if (state === undefined) return undefined
@@ -127,6 +126,13 @@ export function nextSuspicion(
   }
 }
 
+/** Without a third replica, DRBD replaces the marks only by those of every block that was ever written. */
+function cutShort(reading: RepairReading): number | undefined {
+  const { signals, connections } = reading.resource
+  const hasThirdReplica = connections.filter((one) => !isDisklessPeer(one)).length > 1
+  return hasThirdReplica && isNew(signals?.resyncCutShort, reading) ? signals.resyncCutShort : undefined
+}
+
 /** Whether the resync to this replica may leave out the writes that a frozen writer has not completed. */
 function mayLosePendingWrites(reading: RepairReading): boolean {
   const { connections, signals } = reading.resource
@@ -147,7 +153,7 @@ function arising(reading: RepairReading): Suspicion | undefined {
   const { resource, nowMs } = reading
   const rises = resource.connections.map((one) => (isWriterCandidate(one) ? one.signals?.raisedOwnDisk : undefined))
   const rise = rises.find((signal) => isNew(signal, reading) && !isOnlyReplica(reading))
-  if (isNew(resource.signals?.resyncAbandoned, reading)) return FULL
+  if (cutShort(reading) !== undefined) return FULL
   const isSuspect = rise !== undefined || accusedOf(reading) !== undefined || isSkipped(reading)
   return isSuspect ? { kind: 'marks', signal: rise ?? lastSignal(reading), sinceMs: nowMs } : undefined
 }

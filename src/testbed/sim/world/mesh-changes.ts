@@ -237,6 +237,7 @@ export function copyAnew(mesh: Mesh, node: number, untilMs: number): void {
   side.head = undefined
   side.claim = undefined
   side.sourceClaim = undefined
+  side.sharesGenerationWith = undefined
   side.unsharedWrite = undefined
   side.isCutShort = false
   side.isCopyDue = true

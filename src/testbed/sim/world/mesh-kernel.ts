@@ -221,6 +221,7 @@ function meet(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): void {
   if (isOfDisks ? !joinDisks(mesh, a, b, events) : !fits(mesh, a, b) || !fits(mesh, b, a)) return
   mesh.changes += 1
   for (const side of [a, b]) raiseTarget(mesh, side, side === a ? b : a, events)
+  for (const side of [a, b]) mistakeNewDisk(mesh, side, side === a ? b : a, events)
   if (!atA.isPeerOutdated) meetAsWriter(mesh, a, b)
   if (!atB.isPeerOutdated) meetAsWriter(mesh, b, a)
   for (const side of [a, b]) side.isLeftOutdated &&= false
@@ -433,8 +434,29 @@ function cutResyncShort(mesh: Mesh, target: MeshSide, newer: MeshSide, { nowMs }
   const source = resyncSources(mesh, target).find(({ node }) => node === target.resyncsFrom)
   // A Primary outdates the source first, which ends that resync.
   if (!source || newer.isPrimary || newer.claim === source.claim || !contains(newer.claim, source.claim)) return
-  Object.assign(target, { isCutShort: true, syncSource: newer.node, syncedAtMs: nowMs })
-  signal(mesh, target, 'resyncAbandoned')
+  eraseMarks(mesh, target, newer, nowMs)
+}
+
+/**
+ * Seen on DRBD 9.3.3: a new disk takes its source's data generation when its resync resumes. If a diskless writer then leaves a third
+ * replica behind in that generation, the next handshake with the source or the writer takes the disk for a copy of that replica.
+ */
+function mistakeNewDisk(mesh: Mesh, target: MeshSide, peer: MeshSide, { nowMs }: MeshEvents): void {
+  const isResumed = target.disk === 'Inconsistent' && target.claim === undefined && target.sourceClaim !== undefined
+  if (mesh.hasReconnectRaces !== true || !isResumed) return
+  const source = peer.isPrimary ? resyncSources(mesh, target)[0] : peer
+  if (source?.disk !== 'UpToDate') return
+  const third = mesh.sides.find((one) => one.part === 'replica' && one !== source && one !== target)
+  if (third === undefined) return
+  const hasDisklessWriter = linkedPeers(mesh, source).some(({ isPrimary, part }) => isPrimary && part !== 'replica')
+  if (third.claim === source.claim && source === peer) target.sharesGenerationWith ??= third.node
+  else if (target.sharesGenerationWith === third.node && hasDisklessWriter && !contains(third.claim, source.claim))
+    eraseMarks(mesh, target, source, nowMs)
+}
+
+function eraseMarks(mesh: Mesh, target: MeshSide, source: MeshSide, nowMs: number): void {
+  Object.assign(target, { isCutShort: true, syncSource: source.node, syncedAtMs: nowMs })
+  signal(mesh, target, 'resyncCutShort')
 }
 
 function targetOf(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): MeshSide | 'neither' | undefined {
@@ -554,6 +576,7 @@ function changeDisk(mesh: Mesh, side: MeshSide, events: MeshEvents): void {
     if (!source || events.nowMs < side.syncedAtMs || !events.passes(side.node, source.node)) return
     const hadNewest = contains(side.head, mesh.acknowledged)
     copyMarked(side, source)
+    for (const one of mesh.sides) one.sharesGenerationWith = undefined
     side.disk = 'UpToDate'
     // LINSTOR gives a volume's first replica a bitmap UUID for itself, so DRBD takes that resync for unfinished.
     if (back && mesh.hasReconnectRaces === true) back.hasStaleUuid = side === mesh.sides[0]

@@ -126,6 +126,8 @@ export interface MeshSide {
   resyncsFrom?: number | undefined
   /** The data generation of its last source. The target of a full copy shares it. */
   sourceClaim?: Write | undefined
+  /** On a new disk: the third replica, in whose data generation it is until one of them ends a resync. */
+  sharesGenerationWith?: number | undefined
   /** Since when its source has resynced another target too, beside a writer on another node. */
   overlapsSinceMs?: number | undefined
   /** When its resync was last found paused. */

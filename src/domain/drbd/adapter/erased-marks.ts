@@ -1,0 +1,77 @@
+/**
+ * Recognizes in the events of one volume that DRBD will end its resync without some blocks. Pure.
+ *
+ * DRBD 9.3.3 can take an Inconsistent disk for a copy of the third replica, because both have the same data generation. It erases the marks
+ * of the missing blocks, and copies only what the third replica lacks.
+ */
+import type { Event } from './events2.ts'
+
+interface Source {
+  replication: string
+  markedKib: number
+  receivedKib: number
+  /** `erased`: its marks no longer show what the disk lacks. `used`: a resync has run with such marks. */
+  marks: 'intact' | 'erased' | 'used'
+  /** A Primary has connected since the last statistics. DRBD then repeats the handshake, even during a resync. */
+  hasNewWriter: boolean
+}
+
+const isTarget = ({ replication }: Source): boolean => replication === 'SyncTarget' || replication === 'PausedSyncT'
+
+/** Writes clear marks too, but few at a time. So does a resync of unallocated blocks, without receiving them. */
+function isErased(before: Source, now: Source): boolean {
+  if (now.markedKib >= before.markedKib / 2) return false
+  return !isTarget(before) || (before.hasNewWriter && now.receivedKib - before.receivedKib < (before.markedKib - now.markedKib) / 2)
+}
+
+export class ErasedMarks {
+  /** By node ID. */
+  readonly #sources = new Map<number, Source>()
+  /** `new`: no resync has begun on this disk, so its source may know better what it lacks, as with a thin disk. */
+  #resync: 'new' | 'unfinished' | 'finished' = 'finished'
+
+  onInconsistentDisk(): void {
+    this.#reset('new')
+  }
+
+  onNewWriter(): void {
+    for (const source of this.#sources.values()) source.hasNewWriter = true
+  }
+
+  /** @returns whether only resyncs with erased marks are left. */
+  onPeerDevice(peerNodeId: number, fields: Event['fields'], sizeKib: number): boolean {
+    const before = this.#sources.get(peerNodeId) ?? {
+      replication: 'Off',
+      markedKib: 0,
+      receivedKib: 0,
+      marks: 'intact',
+      hasNewWriter: false,
+    }
+    // An event has no statistics if they are unchanged.
+    const now: Source = {
+      replication: fields.get('replication') ?? before.replication,
+      markedKib: Number(fields.get('out-of-sync') ?? before.markedKib),
+      receivedKib: Number(fields.get('received') ?? before.receivedKib),
+      marks: before.marks,
+      hasNewWriter: before.hasNewWriter && !fields.has('out-of-sync'),
+    }
+    this.#sources.set(peerNodeId, now)
+    // An earlier process may have seen the resync begin.
+    if (this.#resync === 'new' && now.markedKib > 0 && now.markedKib < sizeKib && now.replication === 'Off') this.#resync = 'unfinished'
+    if (now.markedKib >= sizeKib) now.marks = 'intact'
+    else if (this.#resync === 'unfinished' && now.marks === 'intact' && isErased(before, now)) now.marks = 'erased'
+    if (now.marks === 'intact' && isTarget(now) && !isTarget(before) && now.markedKib > 0) this.#resync = 'unfinished'
+    if (now.marks === 'erased' && now.replication === 'SyncTarget') now.marks = 'used'
+    if (now.marks === 'intact' && before.replication === 'SyncTarget' && now.replication === 'Established' && now.markedKib === 0)
+      this.#reset('finished')
+    const all = [...this.#sources.values()]
+    const isCutShort = all.some(({ marks }) => marks === 'used') && !all.some((one) => one.marks === 'intact' && isTarget(one))
+    if (isCutShort) this.#reset('finished')
+    return isCutShort
+  }
+
+  #reset(resync: 'new' | 'finished'): void {
+    this.#resync = resync
+    for (const source of this.#sources.values()) source.marks = 'intact'
+  }
+}
