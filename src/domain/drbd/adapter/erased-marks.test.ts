@@ -5,12 +5,14 @@ import type { Resource } from '../model.ts'
 import { parseEvent } from './events2.ts'
 import { SignalDetector } from './signals.ts'
 
+const signalsOf = (detector: SignalDetector) => detector.addTo({ name: 'v0b1', connections: [] } as unknown as Resource).signals
+
 /** How often the signal is raised. */
 function signalsIn(...lines: readonly string[]): number {
   const detector = new SignalDetector()
   const signals = lines.map((line) => {
     detector.apply(parseEvent(line))
-    return detector.addTo({ name: 'v0b1', connections: [] } as unknown as Resource).signals?.resyncCutShort
+    return signalsOf(detector)?.resyncCutShort
   })
   return new Set(signals.filter((signal) => signal !== undefined)).size
 }
@@ -50,7 +52,7 @@ test('writes that clear some marks while the source is away erase nothing', () =
 
 test('marks that vanish during a resync count only if the writer has just connected, and the blocks were not received', () => {
   const ends = [
-    [WRITER_CONNECTS, a1('SyncTarget', 0, 100)],
+    [WRITER_CONNECTS, a1('SyncTarget', 0, 2000)],
     [WRITER_CONNECTS, a1('SyncTarget', 0, 2900)],
     [WRITER_CONNECTS, a1('SyncTarget', 2900, 100), a1('SyncTarget', 0, 100)],
     [a1('SyncTarget', 0, 100)],
@@ -61,6 +63,11 @@ test('marks that vanish during a resync count only if the writer has just connec
 test('the first source of a new thin disk may replace its marks, but not that of a disk which has rebooted during a resync', () => {
   const after = (markedKib: number) => signalsIn(disk('Inconsistent'), a1('Off', markedKib), ...erasingHandshake)
   expect([after(4096), after(3000)]).toEqual([0, 1])
+})
+
+test('a resync that was paused before its blocks were marked counts as begun', () => {
+  const paused = [b2('PausedSyncT', 0), disk('Inconsistent'), b2('SyncTarget', 4096), a1('Off', 4096)]
+  expect(signalsIn(...paused, a1('WFBitMapT', 0), b2('PausedSyncT', 3700), a1('SyncTarget', 20), b2('Established', 3700))).toBe(1)
 })
 
 test('a disk that has ended its resync needs no marks, although it stays Inconsistent', () => {
@@ -77,4 +84,16 @@ test('a paused resync with intact marks delays the signal, and prevents it by ru
 test('marks that were erased before the disk became Inconsistent do not count', () => {
   const complete = [...resyncing, a1('Off', 3000), disk('UpToDate'), a1('WFBitMapT', 0)]
   expect(signalsIn(...complete, disk('Inconsistent'), a1('SyncTarget', 20))).toBe(0)
+})
+
+test('the resync of a second volume does not count as a full copy of one that was cut short', () => {
+  const ofSecond = (line: string) => line.replace('volume:0', 'volume:1')
+  const waiting = [disk('Inconsistent'), a1('PausedSyncT', 4096)].map(ofSecond)
+  const isCopied = (...first: readonly string[]) => {
+    const detector = new SignalDetector()
+    for (const line of [...waiting, disk('Inconsistent'), a1('SyncTarget', 4096), ...first, ofSecond(a1('SyncTarget', 4096))])
+      detector.apply(parseEvent(line))
+    return signalsOf(detector)?.fullCopyBegan !== undefined
+  }
+  expect([isCopied(WRITER_CONNECTS, a1('SyncTarget', 0)), isCopied()]).toEqual([false, true])
 })

@@ -18,10 +18,11 @@ interface Source {
 
 const isTarget = ({ replication }: Source): boolean => replication === 'SyncTarget' || replication === 'PausedSyncT'
 
-/** Writes clear marks too, but few at a time. So does a resync of unallocated blocks, without receiving them. */
+/** The VM's writes clear marks too, and so does a resync of unallocated blocks. A wrong guess costs a full copy. */
 function isErased(before: Source, now: Source): boolean {
   if (now.markedKib >= before.markedKib / 2) return false
-  return !isTarget(before) || (before.hasNewWriter && now.receivedKib - before.receivedKib < (before.markedKib - now.markedKib) / 2)
+  const isReceived = now.receivedKib - before.receivedKib >= 0.9 * (before.markedKib - now.markedKib)
+  return !isTarget(before) || (before.hasNewWriter && !isReceived)
 }
 
 export class ErasedMarks {
@@ -60,7 +61,8 @@ export class ErasedMarks {
     if (this.#resync === 'new' && now.markedKib > 0 && now.markedKib < sizeKib && now.replication === 'Off') this.#resync = 'unfinished'
     if (now.markedKib >= sizeKib) now.marks = 'intact'
     else if (this.#resync === 'unfinished' && now.marks === 'intact' && isErased(before, now)) now.marks = 'erased'
-    if (now.marks === 'intact' && isTarget(now) && !isTarget(before) && now.markedKib > 0) this.#resync = 'unfinished'
+    const hasBegun = isTarget(now) && (this.#resync === 'new' || !isTarget(before))
+    if (now.marks === 'intact' && hasBegun && now.markedKib > 0) this.#resync = 'unfinished'
     if (now.marks === 'erased' && now.replication === 'SyncTarget') now.marks = 'used'
     if (now.marks === 'intact' && before.replication === 'SyncTarget' && now.replication === 'Established' && now.markedKib === 0)
       this.#reset('finished')

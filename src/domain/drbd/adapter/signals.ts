@@ -203,8 +203,11 @@ export class SignalDetector {
       if (followed.isAttachedInUse === true) this.#signal(followed, 'diskReplaced')
       followed.isAttachedInUse = false
     }
-    if (marksOf(followed, volume).onPeerDevice(Number(fields.get('peer-node-id')), fields, sizeKib))
+    if (marksOf(followed, volume).onPeerDevice(Number(fields.get('peer-node-id')), fields, sizeKib)) {
       this.#signal(followed, 'resyncCutShort')
+      // The start of the next volume's resync must not look like that of a new full copy.
+      for (const { devices } of followed.peers.values()) devices.get(volume)?.delete('is-copied')
+    }
     for (const [key, value] of fields) if (PEER_DEVICE_FIELDS.has(key)) known.set(key, value)
   }
 }
