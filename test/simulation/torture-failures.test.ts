@@ -95,13 +95,11 @@ test("a suspect replica on the VM's own node is repaired only after the VM has m
   expect([before, site.suspects]).toEqual([[`vm${waiting} on b1`], []])
 })
 
-/** The first cut gives the new disk on b1 the data generation in which b2 is then left behind. */
+/** No write comes between the two disks. So the first cut gives the new disk on b1 the data generation in which b2 is then left behind. */
 async function withNewDiskBesideLostReplica(): Promise<Site> {
-  const site = await siteOf({ volumes: [{ home: 'a2', replicas: ['a1', 'b1', 'b2'] }], fullCopyMs: 120_000 })
-  site.apply({ kind: 'storage', target: 'b1', how: 'disk-fails' })
-  await site.wait(3_000)
-  site.apply({ kind: 'storage', target: 'b1', how: 'disk-replaced' })
-  ;(meshSideOn(site.world.volumes[0] as Mesh, B1) as MeshSide).syncedAtMs = HOUR_MS
+  const site = await siteOf({ volumes: [{ home: 'a2', replicas: ['a1', 'b1', 'b2'] }], fullCopyMs: 30_000 })
+  for (const how of ['disk-fails', 'disk-replaced'] as const) site.apply({ kind: 'storage', target: 'b1', how })
+  Object.assign(meshSideOn(site.world.volumes[0] as Mesh, B1) ?? {}, { syncedAtMs: HOUR_MS })
   await site.wait(5_000)
   await cutStorage(site, 'a1', 'b1', 3_000)
   site.apply({ kind: 'heal' })
@@ -121,7 +119,7 @@ test.each([
   site.apply({ kind: 'heal' })
   await site.wait(15_000)
   const early = [site.suspects, staleReaders(site)]
-  await site.wait(180_000)
+  await site.wait(45_000)
   expect([disk.disk, hasGap(disk), site.suspects, site.harm([]).violations]).toEqual(['UpToDate', false, [], []])
   expect(early).toEqual([['vm0 on b1'], []])
 })

@@ -237,7 +237,7 @@ export function copyAnew(mesh: Mesh, node: number, untilMs: number): void {
   side.head = undefined
   side.claim = undefined
   side.sourceClaim = undefined
-  side.sharesGenerationWith = undefined
+  side.oldGeneration = undefined
   side.unsharedWrite = undefined
   side.isCutShort = false
   side.isCopyDue = true
@@ -246,7 +246,9 @@ export function copyAnew(mesh: Mesh, node: number, untilMs: number): void {
 
 /** Seen on DRBD 9.3.3: the late acknowledgement of a write that reached the old disk clears its mark on the new one, so the copy omits it. */
 export function replaceDisk(mesh: Mesh, side: MeshSide, untilMs: number): void {
+  const isInGeneration = mesh.sides.every(({ part, claim }) => part !== 'replica' || claim === side.claim)
   copyAnew(mesh, side.node, untilMs)
+  if (mesh.hasReconnectRaces === true && isInGeneration) side.oldGeneration = 'offered'
   side.isCutShort = mesh.hasReconnectRaces === true && side.hasPendingWrite === true
   side.isReplacedInUse = side.isUp && linkedPeers(mesh, side).some(({ isPrimary }) => isPrimary)
 }

@@ -438,20 +438,16 @@ function cutResyncShort(mesh: Mesh, target: MeshSide, newer: MeshSide, { nowMs }
 }
 
 /**
- * Seen on DRBD 9.3.3: a new disk takes its source's data generation when its resync resumes. If a diskless writer then leaves a third
+ * Seen on DRBD 9.3.3: a new disk takes the data generation of the old one when its resync resumes. If a diskless writer then leaves a third
  * replica behind in that generation, the next handshake with the source or the writer takes the disk for a copy of that replica.
  */
 function mistakeNewDisk(mesh: Mesh, target: MeshSide, peer: MeshSide, { nowMs }: MeshEvents): void {
-  const isResumed = target.disk === 'Inconsistent' && target.claim === undefined && target.sourceClaim !== undefined
-  if (mesh.hasReconnectRaces !== true || !isResumed) return
   const source = peer.isPrimary ? resyncSources(mesh, target)[0] : peer
-  if (source?.disk !== 'UpToDate') return
-  const third = mesh.sides.find((one) => one.part === 'replica' && one !== source && one !== target)
-  if (third === undefined) return
+  if (target.oldGeneration === undefined || target.sourceClaim === undefined || source?.disk !== 'UpToDate') return
+  const isBehind = (one: MeshSide): boolean => one.part === 'replica' && one !== target && !contains(one.claim, source.claim)
   const hasDisklessWriter = linkedPeers(mesh, source).some(({ isPrimary, part }) => isPrimary && part !== 'replica')
-  if (third.claim === source.claim && source === peer) target.sharesGenerationWith ??= third.node
-  else if (target.sharesGenerationWith === third.node && hasDisklessWriter && !contains(third.claim, source.claim))
-    eraseMarks(mesh, target, source, nowMs)
+  if (target.oldGeneration === 'taken' && hasDisklessWriter && mesh.sides.some(isBehind)) eraseMarks(mesh, target, source, nowMs)
+  if (source === peer) target.oldGeneration = 'taken'
 }
 
 function eraseMarks(mesh: Mesh, target: MeshSide, source: MeshSide, nowMs: number): void {
@@ -576,7 +572,7 @@ function changeDisk(mesh: Mesh, side: MeshSide, events: MeshEvents): void {
     if (!source || events.nowMs < side.syncedAtMs || !events.passes(side.node, source.node)) return
     const hadNewest = contains(side.head, mesh.acknowledged)
     copyMarked(side, source)
-    for (const one of mesh.sides) one.sharesGenerationWith = undefined
+    for (const one of mesh.sides) one.oldGeneration = undefined
     side.disk = 'UpToDate'
     // LINSTOR gives a volume's first replica a bitmap UUID for itself, so DRBD takes that resync for unfinished.
     if (back && mesh.hasReconnectRaces === true) back.hasStaleUuid = side === mesh.sides[0]

@@ -126,8 +126,8 @@ export interface MeshSide {
   resyncsFrom?: number | undefined
   /** The data generation of its last source. The target of a full copy shares it. */
   sourceClaim?: Write | undefined
-  /** On a new disk: the third replica, in whose data generation it is until one of them ends a resync. */
-  sharesGenerationWith?: number | undefined
+  /** On a new disk, until a resync ends: no write came between the two disks, so all replicas were in the old one's data generation. */
+  oldGeneration?: 'offered' | 'taken' | undefined
   /** Since when its source has resynced another target too, beside a writer on another node. */
   overlapsSinceMs?: number | undefined
   /** When its resync was last found paused. */
