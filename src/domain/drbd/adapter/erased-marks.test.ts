@@ -86,6 +86,15 @@ test('marks that were erased before the disk became Inconsistent do not count', 
   expect(signalsIn(...complete, disk('Inconsistent'), a1('SyncTarget', 20))).toBe(0)
 })
 
+test('a source that is Inconsistent itself must not replace the marks of a complete disk', () => {
+  const after = (peerDisk: string) => {
+    const handshake = [disk('Outdated'), b2('Off', 4096), `${b2('WFBitMapT', 0)} peer-disk:${peerDisk}`, disk('Inconsistent')]
+    const resyncs = [b2('PausedSyncT', 1308), a1('PausedSyncT', 4096), b2('SyncTarget', 1308), b2('Established', 0, 1308)]
+    return signalsIn(...handshake, ...resyncs, a1('Established', 4096))
+  }
+  expect([after('Inconsistent'), after('UpToDate')]).toEqual([1, 0])
+})
+
 test('the resync of a second volume does not count as a full copy of one that was cut short', () => {
   const ofSecond = (line: string) => line.replace('volume:0', 'volume:1')
   const waiting = [disk('Inconsistent'), a1('PausedSyncT', 4096)].map(ofSecond)

@@ -7,6 +7,7 @@
 import type { Event } from './events2.ts'
 
 interface Source {
+  disk: string
   replication: string
   markedKib: number
   receivedKib: number
@@ -16,7 +17,12 @@ interface Source {
   hasNewWriter: boolean
 }
 
+const UNSEEN: Source = { disk: 'DUnknown', replication: 'Off', markedKib: 0, receivedKib: 0, marks: 'intact', hasNewWriter: false }
+
 const isTarget = ({ replication }: Source): boolean => replication === 'SyncTarget' || replication === 'PausedSyncT'
+
+/** If such a source replaces the marks, it can provide those of the blocks that it lacks itself. */
+const isIncompleteInHandshake = ({ disk, replication }: Source): boolean => disk === 'Inconsistent' && replication === 'WFBitMapT'
 
 /** The VM's writes clear marks too, and so does a resync of unallocated blocks. A wrong guess costs a full copy. */
 function isErased(before: Source, now: Source): boolean {
@@ -32,7 +38,8 @@ export class ErasedMarks {
   #resync: 'new' | 'unfinished' | 'finished' = 'finished'
 
   onInconsistentDisk(): void {
-    this.#reset('new')
+    this.#resync = 'new'
+    for (const source of this.#sources.values()) if (!isIncompleteInHandshake(source)) source.marks = 'intact'
   }
 
   onNewWriter(): void {
@@ -41,15 +48,10 @@ export class ErasedMarks {
 
   /** @returns whether only resyncs with erased marks are left. */
   onPeerDevice(peerNodeId: number, fields: Event['fields'], sizeKib: number): boolean {
-    const before = this.#sources.get(peerNodeId) ?? {
-      replication: 'Off',
-      markedKib: 0,
-      receivedKib: 0,
-      marks: 'intact',
-      hasNewWriter: false,
-    }
+    const before = this.#sources.get(peerNodeId) ?? UNSEEN
     // An event has no statistics if they are unchanged.
     const now: Source = {
+      disk: fields.get('peer-disk') ?? before.disk,
       replication: fields.get('replication') ?? before.replication,
       markedKib: Number(fields.get('out-of-sync') ?? before.markedKib),
       receivedKib: Number(fields.get('received') ?? before.receivedKib),
@@ -59,21 +61,22 @@ export class ErasedMarks {
     this.#sources.set(peerNodeId, now)
     // An earlier process may have seen the resync begin.
     if (this.#resync === 'new' && now.markedKib > 0 && now.markedKib < sizeKib && now.replication === 'Off') this.#resync = 'unfinished'
+    const isNeeded = this.#resync === 'unfinished' || isIncompleteInHandshake(now)
     if (now.markedKib >= sizeKib) now.marks = 'intact'
-    else if (this.#resync === 'unfinished' && now.marks === 'intact' && isErased(before, now)) now.marks = 'erased'
+    else if (isNeeded && now.marks === 'intact' && isErased(before, now)) now.marks = 'erased'
     const hasBegun = isTarget(now) && (this.#resync === 'new' || !isTarget(before))
     if (now.marks === 'intact' && hasBegun && now.markedKib > 0) this.#resync = 'unfinished'
     if (now.marks === 'erased' && now.replication === 'SyncTarget') now.marks = 'used'
     if (now.marks === 'intact' && before.replication === 'SyncTarget' && now.replication === 'Established' && now.markedKib === 0)
-      this.#reset('finished')
+      this.#finish()
     const all = [...this.#sources.values()]
     const isCutShort = all.some(({ marks }) => marks === 'used') && !all.some((one) => one.marks === 'intact' && isTarget(one))
-    if (isCutShort) this.#reset('finished')
+    if (isCutShort) this.#finish()
     return isCutShort
   }
 
-  #reset(resync: 'new' | 'finished'): void {
-    this.#resync = resync
+  #finish(): void {
+    this.#resync = 'finished'
     for (const source of this.#sources.values()) source.marks = 'intact'
   }
 }
