@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import { AWAY, type End, volumeWith, WRITER } from '../../../../test/support/repair-readings.ts'
+import { storageEntry } from '../../../../test/support/storage-entry.ts'
 import { commandLine } from '../commands.ts'
 import type { Resource } from '../model.ts'
 import { planPause } from './pauses.ts'
@@ -38,6 +39,15 @@ describe('the suspect b1, beside the current a1 and the unproven b2', () => {
   test('b1 keeps the pause if a reading shows the copy before its signal does', () => {
     const begun = volumeWith({ a1: { replicationState: 'SyncTarget' }, b2: PAUSED, a2: WRITER }, { disk: 'Inconsistent' })
     expect(lineOf(begun, 'full', { paused })).toBeUndefined()
+  })
+
+  test('b1 resumes a resync to b2 that copies nothing, if b2 has no other one', () => {
+    const after = (outOfSyncKib: number, source: string, leftKib: number) => {
+      const b2: End = { ...PAUSED, replicationState: 'PausedSyncS', peerDiskState: 'Inconsistent', outOfSyncKib }
+      return pause('full', {}, b2, { paused, self: 'b1', reportOf: () => [storageEntry(source, { resync: { leftKib } })] })
+    }
+    const others = [after(4, 'b1', 0), after(0, 'b1', 4), after(0, 'a1', 0)]
+    expect([after(0, 'b1', 0), ...others]).toEqual(['resume-sync pvc-1 3 0', undefined, undefined, undefined])
   })
 
   test("b1 resumes after the copy or when it has no other source, but does not end an operator's pause", () => {

@@ -31,6 +31,12 @@ function waitingTargets({ resource, paused }: RepairView, returning: ReadonlySet
   return first ? [...targets, ...expected].filter((one) => one !== first) : []
 }
 
+/** Such a resync copies nothing. While it is paused, its target stays Inconsistent, and the repair of this replica waits for that. */
+const awaitsEmptyResync = ({ self, reportOf }: RepairView, target: Connection): boolean =>
+  isIn(target, 'SyncSource', 'PausedSyncS') &&
+  markedKib(target) === 0 &&
+  reportOf(target.peer)?.find(({ peer }) => peer === self)?.resync?.leftKib === 0
+
 /**
  * @param state the suspicion of this replica, if the agents may repair it
  * @param returning fenced replicas that this agent is connecting. They are paused beforehand, because both would begin at the same block
@@ -50,7 +56,7 @@ export function planPause(
   const isCopyShown = !hasDisk(resource, 'UpToDate') && connections.some(isResyncing)
   if (state === 'copying' ? isCopyShown || !hasDisk(resource, 'Inconsistent') : state === 'full' && isCopyShown) return undefined
   const hasSource = state === 'full' && connections.some((one) => isConnectedUpToDate(one) && !isUnproven(view, one))
-  const unproven = hasSource ? connections.filter((one) => isUnproven(view, one)) : []
+  const unproven = hasSource ? connections.filter((one) => isUnproven(view, one) && !awaitsEmptyResync(view, one)) : []
   const step = (kind: 'pause-resync' | 'resume-resync', { peer, peerNodeId }: Connection, why: string) =>
     ({
       kind: 'run',
