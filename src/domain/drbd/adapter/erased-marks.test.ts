@@ -32,6 +32,7 @@ test.each([
   ['erased-as-writer-connects', 1],
   ['erased-before-source-connects', 1],
   ['erased-beside-paused-source', 1],
+  ['erased-by-incomplete-source', 1],
   ['target-returns-first', 1],
   ['source-returns-first', 0],
   ['first-source-finishes', 0],
@@ -75,10 +76,11 @@ test('a disk that has ended its resync needs no marks, although it stays Inconsi
   expect([after(a1('Established', 0, 3000)), after(a1('Off', 100, 2900))]).toEqual([0, 1])
 })
 
-test('a paused resync with intact marks delays the signal, and prevents it by running to its end', () => {
-  const paused = [...resyncing, a1('Off', 3000), b2('PausedSyncT', 3000), ...erasingHandshake, a1('Established', 0, 20)]
-  const ends = [[], [b2('Established', 3000)], [b2('Off', 3000)], [b2('SyncTarget', 3000), b2('Established', 0, 3000)]]
-  expect(ends.map((end) => signalsIn(...paused, ...end))).toEqual([0, 1, 1, 0])
+test('a resync with intact marks delays the signal, and prevents it by ending first', () => {
+  const paused = [...resyncing, a1('Off', 3000), b2('PausedSyncT', 3000), ...erasingHandshake]
+  const [erasedEnds, intactEnds] = [[a1('Established', 0, 20)], [b2('SyncTarget', 3000), b2('Established', 0, 3000)]]
+  const ends = [erasedEnds, [b2('Off', 3000)], [...erasedEnds, b2('Established', 3000)], [...erasedEnds, ...intactEnds], intactEnds]
+  expect(ends.map((end) => signalsIn(...paused, ...end))).toEqual([0, 1, 1, 1, 0])
 })
 
 test('marks that were erased before the disk became Inconsistent do not count', () => {
@@ -90,7 +92,7 @@ test('a source that is Inconsistent itself must not replace the marks of a compl
   const after = (peerDisk: string) => {
     const handshake = [disk('Outdated'), b2('Off', 4096), `${b2('WFBitMapT', 0)} peer-disk:${peerDisk}`, disk('Inconsistent')]
     const resyncs = [b2('PausedSyncT', 1308), a1('PausedSyncT', 4096), b2('SyncTarget', 1308), b2('Established', 0, 1308)]
-    return signalsIn(...handshake, ...resyncs, a1('Established', 4096))
+    return signalsIn(...handshake, ...resyncs, a1('SyncTarget', 0), a1('Established', 0))
   }
   expect([after('Inconsistent'), after('UpToDate')]).toEqual([1, 0])
 })

@@ -65,11 +65,13 @@ export class ErasedMarks {
     if (now.markedKib >= sizeKib) now.marks = 'intact'
     else if (isNeeded && now.marks === 'intact' && isErased(before, now)) now.marks = 'erased'
     const hasBegun = isTarget(now) && (this.#resync === 'new' || !isTarget(before))
-    if (now.marks === 'intact' && hasBegun && now.markedKib > 0) this.#resync = 'unfinished'
+    if (hasBegun && now.markedKib > 0) this.#resync = 'unfinished'
     if (now.marks === 'erased' && now.replication === 'SyncTarget') now.marks = 'used'
-    if (now.marks === 'intact' && before.replication === 'SyncTarget' && now.replication === 'Established' && now.markedKib === 0)
-      this.#finish()
     const all = [...this.#sources.values()]
+    const hasEnded = before.replication === 'SyncTarget' && now.replication === 'Established' && now.markedKib === 0
+    // The end of one resync can clear the marks for the other source.
+    const isSpoiled = all.some(({ marks, replication }) => marks === 'used' && replication === 'Established')
+    if (hasEnded && !isSpoiled) this.#finish()
     const isCutShort = all.some(({ marks }) => marks === 'used') && !all.some((one) => one.marks === 'intact' && isTarget(one))
     if (isCutShort) this.#finish()
     return isCutShort
