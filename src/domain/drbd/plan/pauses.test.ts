@@ -41,13 +41,14 @@ describe('the suspect b1, beside the current a1 and the unproven b2', () => {
     expect(lineOf(begun, 'full', { paused })).toBeUndefined()
   })
 
-  test('b1 resumes a resync to b2 that copies nothing, if b2 has no other one', () => {
-    const after = (outOfSyncKib: number, source: string, leftKib: number) => {
+  test('b1 resumes a resync to b2 that copies nothing, if b2 reaches a1, needs nothing from it, and is not suspect', () => {
+    const after = ({ outOfSyncKib = 0, source = 'b1', leftKib = 0, isConnected = true, suspects = new Map() }) => {
       const b2: End = { ...PAUSED, replicationState: 'PausedSyncS', peerDiskState: 'Inconsistent', outOfSyncKib }
-      return pause('full', {}, b2, { paused, self: 'b1', reportOf: () => [storageEntry(source, { resync: { leftKib } })] })
+      const ends = ['a1', 'b1'].map((peer) => storageEntry(peer, { isConnected, ...(peer === source && { resync: { leftKib } }) }))
+      return pause('full', {}, b2, { paused, self: 'b1', suspects, reportOf: () => ends })
     }
-    const others = [after(4, 'b1', 0), after(0, 'b1', 4), after(0, 'a1', 0)]
-    expect([after(0, 'b1', 0), ...others]).toEqual(['resume-sync pvc-1 3 0', undefined, undefined, undefined])
+    const others = [{ outOfSyncKib: 4 }, { leftKib: 4 }, { source: 'a1' }, { isConnected: false }, { suspects: new Map([['b2', 'full']]) }]
+    expect([after({}), ...others.map(after)]).toEqual(['resume-sync pvc-1 3 0', ...others.map(() => undefined)])
   })
 
   test("b1 resumes after the copy or when it has no other source, but does not end an operator's pause", () => {

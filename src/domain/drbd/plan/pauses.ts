@@ -32,10 +32,13 @@ function waitingTargets({ resource, paused }: RepairView, returning: ReadonlySet
 }
 
 /** Such a resync copies nothing. While it is paused, its target stays Inconsistent, and the repair of this replica waits for that. */
-const awaitsEmptyResync = ({ self, reportOf }: RepairView, target: Connection): boolean =>
-  isIn(target, 'SyncSource', 'PausedSyncS') &&
-  markedKib(target) === 0 &&
-  reportOf(target.peer)?.find(({ peer }) => peer === self)?.resync?.leftKib === 0
+function awaitsEmptyResync({ self, reportOf, suspects, currentReplicas }: RepairView, target: Connection): boolean {
+  if (!isIn(target, 'SyncSource', 'PausedSyncS') || markedKib(target) > 0 || suspects.has(target.peer)) return false
+  const ends = reportOf(target.peer) ?? []
+  // Its end cancels any other resync, so the target must have got everything from a current replica.
+  const hasSource = ends.some(({ peer, isConnected }) => isConnected && currentReplicas().has(peer))
+  return hasSource && ends.find(({ peer }) => peer === self)?.resync?.leftKib === 0
+}
 
 /**
  * @param state the suspicion of this replica, if the agents may repair it

@@ -18,6 +18,8 @@ test('a resync moves while its amount changes or it is paused', () => {
 })
 
 test('an empty resync from a third replica does not hide the progress of the other', () => {
-  const ends = { b1: { replicationState: 'SyncTarget' }, b2: { replicationState: 'SyncTarget', outOfSyncKib: 64 } } as const
-  expect(nextProgress(undefined, volumeWith(ends), 0)?.source).toBe('b2')
+  for (const replicationState of ['SyncTarget', 'PausedSyncT'] as const) {
+    const ends = { b1: { replicationState }, b2: { replicationState, outOfSyncKib: 64 } }
+    expect(nextProgress(undefined, volumeWith(ends), 0)?.source).toBe('b2')
+  }
 })

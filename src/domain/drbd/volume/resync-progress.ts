@@ -1,5 +1,5 @@
 /** The progress of a resync to this node's replica, as operators and peers see it. Pure. */
-import { markedKib, type Resource } from '../model.ts'
+import { isIn, markedKib, type Resource } from '../model.ts'
 
 export interface ResyncProgress {
   readonly source: string
@@ -17,10 +17,11 @@ const SAMPLE_EVERY_MS = 10_000
 
 /** Returns `before` itself between two samples. */
 export function nextProgress(before: ResyncProgress | undefined, { connections }: Resource, nowMs: number): ResyncProgress | undefined {
-  const from = (state: string) => connections.filter(({ volumes }) => volumes.some(({ replicationState }) => replicationState === state))
   // Beside a resync from one replica, DRBD runs an empty one from each other.
-  const [running] = from('SyncTarget').toSorted((a, b) => markedKib(b) - markedKib(a))
-  const connection = running ?? from('PausedSyncT')[0]
+  const longest = (state: 'SyncTarget' | 'PausedSyncT') =>
+    connections.filter((one) => isIn(one, state)).toSorted((a, b) => markedKib(b) - markedKib(a))[0]
+  const running = longest('SyncTarget')
+  const connection = running ?? longest('PausedSyncT')
   if (connection === undefined) return undefined
   const sample = { source: connection.peer, losses: connection.losses, leftKib: markedKib(connection), atMs: nowMs, movedAtMs: nowMs }
   if (before?.source !== sample.source || before.losses !== sample.losses) return sample
