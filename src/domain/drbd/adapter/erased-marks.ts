@@ -4,7 +4,7 @@
  * DRBD 9.3.3 can take an Inconsistent disk for a copy of the third replica, because both have the same data generation. It erases the marks
  * of the missing blocks, and copies only what the third replica lacks.
  */
-import type { Event } from './events2.ts'
+import { type Event, isTarget } from './events2.ts'
 
 interface Source {
   disk: string
@@ -19,8 +19,6 @@ interface Source {
 
 const UNSEEN: Source = { disk: 'DUnknown', replication: 'Off', markedKib: 0, receivedKib: 0, marks: 'intact', hasNewWriter: false }
 
-const isTarget = ({ replication }: Source): boolean => replication === 'SyncTarget' || replication === 'PausedSyncT'
-
 /** If such a source replaces the marks, it can provide those of the blocks that it lacks itself. */
 const isIncompleteInHandshake = ({ disk, replication }: Source): boolean => disk === 'Inconsistent' && replication === 'WFBitMapT'
 
@@ -28,7 +26,7 @@ const isIncompleteInHandshake = ({ disk, replication }: Source): boolean => disk
 function isErased(before: Source, now: Source): boolean {
   if (now.markedKib >= before.markedKib / 2) return false
   const isReceived = now.receivedKib - before.receivedKib >= 0.9 * (before.markedKib - now.markedKib)
-  return !isTarget(before) || (before.hasNewWriter && !isReceived)
+  return !isTarget(before.replication) || (before.hasNewWriter && !isReceived)
 }
 
 export class ErasedMarks {
@@ -64,7 +62,7 @@ export class ErasedMarks {
     const isNeeded = this.#resync === 'unfinished' || isIncompleteInHandshake(now)
     if (now.markedKib >= sizeKib) now.marks = 'intact'
     else if (isNeeded && now.marks === 'intact' && isErased(before, now)) now.marks = 'erased'
-    const hasBegun = isTarget(now) && (this.#resync === 'new' || !isTarget(before))
+    const hasBegun = isTarget(now.replication) && (this.#resync === 'new' || !isTarget(before.replication))
     if (hasBegun && now.markedKib > 0) this.#resync = 'unfinished'
     if (now.marks === 'erased' && now.replication === 'SyncTarget') now.marks = 'used'
     const all = [...this.#sources.values()]
@@ -72,7 +70,7 @@ export class ErasedMarks {
     // The end of one resync can clear the marks for the other source.
     const isSpoiled = all.some(({ marks, replication }) => marks === 'used' && replication === 'Established')
     if (hasEnded && !isSpoiled) this.#finish()
-    const isCutShort = all.some(({ marks }) => marks === 'used') && !all.some((one) => one.marks === 'intact' && isTarget(one))
+    const isCutShort = all.some(({ marks }) => marks === 'used') && !all.some((one) => one.marks === 'intact' && isTarget(one.replication))
     if (isCutShort) this.#finish()
     return isCutShort
   }

@@ -19,6 +19,9 @@ export interface Event {
   readonly fields: ReadonlyMap<string, string>
 }
 
+/** A resync that ran at the start of a handshake may be paused at its end. */
+export const isTarget = (replication: string | undefined): boolean => replication === 'SyncTarget' || replication === 'PausedSyncT'
+
 /** @throws DrbdInputError for an unrecognised line. */
 export function parseEvent(line: string): Event {
   const [, verb, object, rest = ''] = (line.length <= MAX_LINE_LENGTH && LINE.exec(line)) || []

@@ -1,7 +1,7 @@
 /** Recognizes the sequences of events that no reading of `drbdsetup status` shows (see `Signals`). Pure. */
 import type { PeerSignals, Resource, Signals } from '../model.ts'
 import { ErasedMarks } from './erased-marks.ts'
-import type { Event } from './events2.ts'
+import { type Event, isTarget } from './events2.ts'
 
 /** The last printed fields of one object. */
 type Fields = Map<string, string>
@@ -37,9 +37,6 @@ const PEER_DEVICE_FIELDS: ReadonlySet<string> = new Set(['replication', 'peer-di
 const isBehind = (disk: string | undefined): boolean => disk === 'Outdated' || disk === 'Inconsistent'
 
 const isResync = (replication: string | undefined): boolean => replication === 'SyncSource' || replication === 'SyncTarget'
-
-/** A resync that ran at the start of a handshake may be paused at its end. */
-const isTarget = (replication: string | undefined): boolean => replication === 'SyncTarget' || replication === 'PausedSyncT'
 
 /** The handshake of the next attach erases marks, as that of a connection does. */
 const isDetaching = (was: string | undefined, disk: string | undefined): boolean =>
