@@ -89,12 +89,12 @@ test('marks that were erased before the disk became Inconsistent do not count', 
 })
 
 test('a source that is Inconsistent itself must not replace the marks of a complete disk', () => {
-  const after = (peerDisk: string) => {
-    const handshake = [disk('Outdated'), b2('Off', 4096), `${b2('WFBitMapT', 0)} peer-disk:${peerDisk}`, disk('Inconsistent')]
+  const after = (peerDisk: string, markedKib = 4096) => {
+    const handshake = [disk('Outdated'), b2('Off', markedKib), `${b2('WFBitMapT', 0)} peer-disk:${peerDisk}`, disk('Inconsistent')]
     const resyncs = [b2('PausedSyncT', 1308), a1('PausedSyncT', 4096), b2('SyncTarget', 1308), b2('Established', 0, 1308)]
     return signalsIn(...handshake, ...resyncs, a1('SyncTarget', 0), a1('Established', 0))
   }
-  expect([after('Inconsistent'), after('UpToDate')]).toEqual([1, 0])
+  expect([after('Inconsistent'), after('Inconsistent', 4), after('UpToDate')]).toEqual([1, 1, 0])
 })
 
 test('the resync of a second volume does not count as a full copy of one that was cut short', () => {
