@@ -29,6 +29,7 @@ import {
   mistrusts,
   staysConsistent,
 } from '../world/mesh.ts'
+import { oldSources } from '../world/mesh-kernel.ts'
 import type { SimNode, World } from '../world/world.ts'
 
 /** Options are read less often than the status, so the two may disagree. */
@@ -159,7 +160,8 @@ function connectionOf(world: World, mesh: Mesh, side: MeshSide, end: MeshEnd, ea
   const heard = seen && (looksConsistent ? 'Consistent' : looksUpToDate(seen) ? 'UpToDate' : seen.disk)
   const peerDiskState = !heard ? whenAway : end.isSkipped && !isPeerClient ? 'Outdated' : heard
   const isPausedByPeer = (seen && endTo(seen, side.node))?.isPaused === true
-  const replicationState = replicationOf(side, seen, end.isPaused === true || isPausedByPeer)
+  const isOldSource = end.isOldSource === true && oldSources(mesh, side).includes(end)
+  const replicationState = isOldSource ? 'SyncTarget' : replicationOf(side, seen, end.isPaused === true || isPausedByPeer)
   const hasOtherSource = replicationState === 'PausedSyncS' && (seen?.resyncsFrom ?? seen?.syncSource ?? side.node) !== side.node
   const pauses = [...(end.isPaused === true ? ['user'] : []), ...(isPausedByPeer || hasOtherSource ? ['peer'] : [])]
   const leftMs = replicationState === 'SyncTarget' ? Math.max(0, side.syncedAtMs - world.timeline.nowMs) : 0

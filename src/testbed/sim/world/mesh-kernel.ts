@@ -227,6 +227,7 @@ function meet(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): void {
   for (const side of [a, b]) side.isLeftOutdated &&= false
   for (const side of [a, b]) saveMarks(side)
   if (isOfDisks) for (const side of [a, b]) reconcile(mesh, side, side === a ? b : a, events)
+  for (const side of [a, b]) takeOldSource(mesh, side, side === a ? b : a, events)
   for (const side of [a, b]) keepGeneration(mesh, side)
   for (const end of [atA, atB]) {
     end.connection = 'Connected'
@@ -282,6 +283,26 @@ function reconcile(mesh: Mesh, side: MeshSide, other: MeshSide, events: MeshEven
   side.disk = 'Outdated'
   side.isLeftOutdated = true
 }
+
+/**
+ * Seen on DRBD 9.3.3: a paused target shows its old data generation, so it resyncs from an older replica that connects. That overwrites
+ * the writes that it gets meanwhile. If the writer connects later, it aborts that resync, which can then keep its turn.
+ */
+function takeOldSource(mesh: Mesh, target: MeshSide, peer: MeshSide, { nowMs }: MeshEvents): void {
+  const end = endTo(target, peer.node)
+  if (mesh.hasReconnectRaces !== true || target.disk !== 'Inconsistent' || !end) return
+  for (const one of peer.isPrimary ? oldSources(mesh, target) : []) Object.assign(one, { isOldSource: false, keepsTurn: true })
+  const isPaused = hasNewerPeer(mesh, target) && resyncSources(mesh, target).length === 0
+  end.isOldSource = isPaused && (peer.disk === 'Consistent' || peer.disk === 'Outdated') && peer.claim === target.claim
+  if (!end.isOldSource) return
+  peer.disk = 'Outdated'
+  if (linkedPeers(mesh, target).some(({ isPrimary }) => isPrimary)) Object.assign(target, { isCutShort: true, missedAtMs: nowMs })
+}
+
+export const oldSources = (mesh: Mesh, target: MeshSide): readonly MeshEnd[] =>
+  target.ends.filter(
+    (end) => end.isOldSource === true && target.disk === 'Inconsistent' && linkedPeer(mesh, target, end)?.disk === 'Outdated',
+  )
 
 /**
  * Seen on DRBD 9.3.3: a diskless Primary that has missed a generation of the other Primary overlooks that when it reconnects. The replica

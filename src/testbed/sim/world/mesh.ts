@@ -27,8 +27,10 @@ export interface MeshEnd {
   isUnread: boolean
   /** `pause-sync`. */
   isPaused?: boolean
-  /** The peer paused its resync to this replica while that ran. No other source gets the turn until it resumes or reconnects. */
+  /** The peer's resync to this replica was paused or aborted while it ran. No other source gets the turn until it resumes or reconnects. */
   keepsTurn?: boolean
+  /** This replica resyncs from the peer for as long as that one is Outdated. */
+  isOldSource?: boolean
   /** The writes that this replica has marked for the peer. */
   marks: number
   /** Some of them were set at the loss of the writer, and are only in memory until a connection closes or opens. */
