@@ -104,6 +104,15 @@ test('a paused resync is reconnected if the one from another source waits withou
   expect([...blocked, stuckIn(from('no', 'no'), true)]).toEqual([['b1'], ['a1', 'b1'], [], []])
 })
 
+test('the source of an aborted resync is reconnected if the other one waits without a reason', () => {
+  const reconnected = (resyncSuspended: string) => {
+    const a1: End = { replicationState: 'PausedSyncT', resyncSuspended }
+    const resource = volumeWith({ a1, b1: { peerDiskState: 'Inconsistent' } }, { disk: 'Inconsistent' })
+    return [...nextStalls(new Map(), repairReading('b2', resource)).keys()]
+  }
+  expect([reconnected('no'), reconnected('peer')]).toEqual([['b1'], []])
+})
+
 test('a resync is no progress while its target does not reach the writer', () => {
   const idle = withB1({ peerDiskState: 'Inconsistent' })
   const running = withB1({ peerDiskState: 'Inconsistent', replicationState: 'SyncSource' })

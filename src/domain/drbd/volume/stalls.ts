@@ -44,15 +44,13 @@ const lacksWriter = ({ peer }: Connection, { resource, reportOf }: StallReading)
   resource.connections.some((one) => one.peerRole === 'Primary' && endTo(reportOf(peer), one.peer)?.isConnected === false)
 
 /**
- * A resync that is paused while it runs can keep its turn, so that the one from another source waits without a reason. Only a reconnect of
- * the first ends that. A resync that waits for `max_parallel_resyncs` shows no reason either.
+ * A resync that is paused or aborted while it runs can keep its turn, so that the one from another source waits without a reason. Only a
+ * reconnect of the first ends that. A resync that waits for `max_parallel_resyncs` shows no reason either.
  */
 function blocksOtherSource(connection: Connection, { resource, hasResyncLimit }: StallReading): boolean {
   const waitsInVain = ({ volumes }: Connection): boolean =>
     volumes.some(({ replicationState, resyncSuspended }) => replicationState === 'PausedSyncT' && resyncSuspended === 'no')
-  return (
-    hasResyncLimit !== true && isIn(connection, 'PausedSyncT') && resource.connections.some((one) => one !== connection && waitsInVain(one))
-  )
+  return hasResyncLimit !== true && resource.connections.some((one) => one !== connection && waitsInVain(one))
 }
 
 /**
