@@ -287,6 +287,58 @@ describe.each([
   })
 })
 
+describe('a room that returns with two of three replicas', () => {
+  const [A1, A2, B1, B2] = [0, 1, 2, 3]
+  async function returningSite(vms: number): Promise<Site> {
+    const volumes = Array.from({ length: vms }, () => ({ home: 'a2', replicas: ['a1', 'b1', 'b2'] }))
+    const site = await siteOf(volumes, {
+      paths: 2,
+      hasReconnectRaces: true,
+      isSpread: false,
+      resyncMs: [10_000, 10_000],
+      fullCopyMs: 10_000,
+    })
+    site.apply({ kind: 'power-off', target: 'b' })
+    await site.wait(30_000)
+    site.apply({ kind: 'power-on', target: 'b' })
+    return site
+  }
+
+  test('resyncs neither from the other before that one has caught up', async () => {
+    const site = await returningSite(24)
+    const ends = site.world.volumes.flatMap(({ sides }) => sides.flatMap((side) => side.ends))
+    let oldSources = 0
+    for (let waitedMs = 0; waitedMs < 50_000; waitedMs += 250) {
+      await site.wait(250)
+      oldSources += ends.filter(({ isOldSource }) => isOldSource).length
+    }
+    expect([oldSources, site.isResyncing, site.harm([])]).toMatchObject([0, false, { violations: [], down: 0, copiedKib: 0 }])
+  })
+
+  test.each([
+    ['before the writer, and the resync from the survivor continues', [B1, A2], 0],
+    ['after the writer, and gets a full copy', [A2, B1], 1],
+  ])('has a target that an operator has paused meet the older replica %s', async (_, order, copies) => {
+    const site = await returningSite(1)
+    const [volume] = site.world.volumes as [Mesh]
+    const target = meshSideOn(volume, B2) as MeshSide
+    const cut = (from: string, to: string) => site.apply({ kind: 'cut', from, to, isOneWay: false, path: STORAGE_PATH })
+    const command = { resource: volume.name, peer: 'a1', peerNodeId: A1, volumes: [0] }
+    cut('a', 'b1')
+    for (const peer of ['a2', 'b1']) cut('b2', peer)
+    await site.waitUntil(() => target.disk === 'Inconsistent', 60_000)
+    runMeshCommand(volume, target, { kind: 'pause-resync', ...command }, 0)
+    for (const peer of order) {
+      site.apply({ kind: 'heal', between: ['b2', site.world.nodes[peer]?.name ?? ''] })
+      await site.wait(4_000)
+    }
+    runMeshCommand(volume, target, { kind: 'resume-resync', ...command }, 0)
+    site.apply({ kind: 'heal' })
+    await site.wait(70_000)
+    expect([site.isResyncing, site.suspects, hasGap(target), countOf(site, 'drbd copy-all')]).toEqual([false, [], false, copies])
+  })
+})
+
 describe('a room that is lost while one of its two replicas resyncs from the other', () => {
   const CUT = { kind: 'cut', from: 'a', to: 'b', isOneWay: false } as const
   async function resyncingSite(): Promise<Site> {

@@ -41,8 +41,8 @@ export function nextStep(facts: PlanFacts, snapshot: KnownDrbd, resource: Resour
   const reads = planReads(view, step.kind === 'run' && step.command.kind === 'resume-io')
   const admitted = step.kind === 'run' && step.command.kind === 'connect' ? step.command.peer : undefined
   const isReturning = (peer: string): boolean =>
-    (peer === admitted || facts.ordered.has(peer)) && (saved.unlocked.has(peer) || state.epoch.fences.has(peer as NodeId))
-  const returning = saved.touched.size === 0 ? saved.touched : new Set([...saved.touched].filter(isReturning))
+    saved.touched.has(peer) && (saved.unlocked.has(peer) || state.epoch.fences.has(peer as NodeId))
+  const returning = [...facts.ordered, ...(admitted === undefined || facts.ordered.has(admitted) ? [] : [admitted])].filter(isReturning)
   const pause = planPause(view, copies && saved.suspicion?.kind, returning)
   const first = reads ?? (admitted === undefined || facts.hasFailed ? undefined : pause)
   // Only the cut of a fenced peer and a demotion are more urgent.

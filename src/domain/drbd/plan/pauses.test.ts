@@ -13,7 +13,7 @@ function lineOf(
   returning: readonly string[] = [],
 ) {
   const view = { resource, paused: new Set(), currentReplicas: () => new Set(['a1']), ...change } as RepairView
-  const step = planPause(view, state, new Set(returning))
+  const step = planPause(view, state, returning)
   return step && commandLine(step.command).join(' ')
 }
 
@@ -97,5 +97,15 @@ describe('a1, the source of b1 and b2', () => {
     const both = ['b1', 'b2']
     expect([pause(AWAY, AWAY, [], both), pause(running(8), AWAY, [], both)]).toEqual([PAUSE_B2, PAUSE_B2])
     expect([pause(AWAY, AWAY, [], ['b2']), pause(AWAY, AWAY)]).toEqual([undefined, undefined])
+    expect(pause(AWAY, AWAY, [], ['b2', 'b1'])).toBe(PAUSE_B1)
+  })
+
+  test.each<[string, End]>([
+    ['exchanges its bitmap', { replicationState: 'WFBitMapS', resyncSuspended: 'user' }],
+    ['waits for this source', waiting(8)],
+    ['has begun to resync from the other replica', waiting(8, 'user,peer')],
+  ])('does not keep a target that %s paused for a replica that is still away', (_, b2) => {
+    const steps = [pause(AWAY, b2, ['b2'], ['b1', 'b2']), pause({ ...AWAY, resyncSuspended: 'user' }, b2, ['b1', 'b2'], ['b1', 'b2'])]
+    expect(steps).toEqual([PAUSE_B1, RESUME_B2])
   })
 })

@@ -7,28 +7,32 @@
  */
 import type { Need } from '../../../consensus/wire/storage-report.ts'
 import type { NextStep } from '../commands.ts'
-import { type Connection, hasDisk, isConnectedUpToDate, isDisklessPeer, isIn, isPausedHere, markedKib } from '../model.ts'
+import { type Connection, connectionTo, hasDisk, isConnectedUpToDate, isDisklessPeer, isIn, isPausedHere, markedKib } from '../model.ts'
 import { isUnproven, type RepairView } from './repair.ts'
 
 /**
  * At the source, a write waits for the read that one resync has begun. The other resync's read does not wait for that write, so its target
  * gets the old data after the write. Nothing marks that block.
+ *
+ * No target waits for a replica that is still away. A paused target shows its old data generation, and DRBD 9.3.3 would resync it from that
+ * replica, over the writes that it gets meanwhile.
  */
-function waitingTargets({ resource, paused }: RepairView, returning: ReadonlySet<string>): readonly Connection[] {
+function waitingTargets({ resource, paused }: RepairView, returning: readonly string[]): readonly Connection[] {
   const targets = resource.connections.filter((one) => isIn(one, 'SyncSource', 'PausedSyncS'))
   // An exchange of bitmaps can hang, so it must not stop a resync that runs.
-  const isExpected = (one: Connection): boolean =>
-    one.connectionState === 'Connected' ? isIn(one, 'WFBitMapS') && !targets.includes(one) : returning.has(one.peer) && !isDisklessPeer(one)
-  const expected = resource.connections.filter(isExpected)
-  if (targets.length + expected.length < 2 || !hasDisk(resource, 'UpToDate')) return []
+  const exchanging = resource.connections.filter((one) => isIn(one, 'WFBitMapS') && !targets.includes(one))
+  const away = returning
+    .flatMap((peer) => connectionTo(resource, peer) ?? [])
+    .filter((one) => one.connectionState !== 'Connected' && !isDisklessPeer(one))
+  const all = [...targets, ...exchanging, ...away]
+  if (all.length < 2 || !hasDisk(resource, 'UpToDate')) return []
   const canRun = (one: Connection): boolean =>
     (paused.has(one.peer) || !isPausedHere(one)) && !one.volumes.every(({ resyncSuspended }) => resyncSuspended.includes('peer'))
-  const isPaused = ({ peer }: Connection): number => Number(paused.has(peer))
+  const byPause = (a: Connection, b: Connection): number => Number(paused.has(a.peer)) - Number(paused.has(b.peer))
   // The shortest resync goes first, so that a replica that was away briefly does not wait for a new disk.
-  const [first = expected.find(({ peer }) => !paused.has(peer))] = targets
-    .filter(canRun)
-    .toSorted((a, b) => markedKib(a) - markedKib(b) || isPaused(a) - isPaused(b))
-  return first ? [...targets, ...expected].filter((one) => one !== first) : []
+  const runnable = targets.filter(canRun).toSorted((a, b) => markedKib(a) - markedKib(b) || byPause(a, b))
+  const [first] = [...runnable, ...exchanging.toSorted(byPause), ...(away.length > 0 ? targets : []), ...away.toSorted(byPause)]
+  return first ? all.filter((one) => one !== first) : []
 }
 
 /** Such a resync copies nothing. While it is paused, its target stays Inconsistent, and the repair of this replica waits for that. */
@@ -42,12 +46,13 @@ function awaitsEmptyResync({ self, reportOf, suspects, currentReplicas }: Repair
 
 /**
  * @param state the suspicion of this replica, if the agents may repair it
- * @param returning fenced replicas that this agent is connecting. They are paused beforehand, because both would begin at the same block
+ * @param returning fenced replicas that this agent is connecting, in that order. The second is paused beforehand, because both would begin
+ *   at the same block
  */
 export function planPause(
   view: RepairView,
   state: Need | 'copying' | undefined,
-  returning: ReadonlySet<string>,
+  returning: readonly string[],
 ): Extract<NextStep, { kind: 'run' }> | undefined {
   const { resource, paused } = view
   const { name, connections } = resource

@@ -19,13 +19,14 @@ interface Case {
   readonly fences?: Readonly<Record<string, number>>
   readonly disk?: 'Diskless'
   readonly heardForMs?: number
+  readonly tried?: readonly string[]
 }
 
 /** The nodes that report, and that the survivor a1 keeps out. */
-function waiting({ b1, b2, ends, fences = { b1: 3, b2: 3 }, disk, heardForMs = 0 }: Case): readonly string[] {
+function waiting({ b1, b2, ends, fences = { b1: 3, b2: 3 }, disk, heardForMs = 0, tried }: Case): readonly string[] {
   const resource = volumeWith({ b1: AWAY, b2: AWAY, ...ends }, disk && { disk })
   const reportOf = (node: string) => ({ b1, b2 })[node]
-  const facts = { resource, fenceOf: (node: string) => fences[node], reportOf, heardForMs: () => heardForMs }
+  const facts = { resource, fenceOf: (node: string) => fences[node], reportOf, heardForMs: () => heardForMs, tried: new Set(tried) }
   return resource.connections.filter((one) => reportOf(one.peer) && awaitsSource(facts, one)).map(({ peer }) => peer)
 }
 
@@ -39,6 +40,7 @@ test.each<[string, Case]>([
   ['b2 has not received the bitmap of the survivor', { ...RESYNCING, ends: { b2: { replicationState: 'WFBitMapS' } } }],
   ['it is incomplete, and could meet b2 at any moment', { b1: up('b2', false, INCOMPLETE), b2: up('b1', false) }],
   ['it has not brought the volume up', { b1: notUp('b2') }],
+  ['the survivor is connecting b2', { b1: up('b2', false), b2: up('b1', false), tried: ['b2'] }],
   ['it was fenced earlier, and has just met b2', { b1: up('b2', true), b2: up('b1', true), fences: EARLIER }],
   [
     'its agent is of 0.3.0, and DRBD knows it as incomplete',
@@ -50,6 +52,7 @@ test.each<[string, Case]>([
 
 test.each<[string, Case]>([
   ['b2 has met the survivor', { ...RESYNCING, ends: { b2: {} } }],
+  ['the survivor has just connected b2', { b1: up('b2', false), ends: { b2: {} }, tried: ['b2'] }],
   ['b2 stays away', { b1: up('b2', false, INCOMPLETE) }],
   ['b2 has no agent, and no disk to resync from', { b1: [UNSERVED] }],
   ['b2 has reached nobody for four minutes', { b1: up('b2', false, INCOMPLETE), b2: up('b1', false), heardForMs: 240_000 }],

@@ -1,5 +1,5 @@
 /**
- * Of two fenced replicas, the newer one returns first (docs/protocol/freeze-mode.md, "Connections"). Pure.
+ * Two fenced replicas return one after the other, and the newer one first (docs/protocol/freeze-mode.md, "Connections"). Pure.
  *
  * In a handshake, a resync target shows the data generation of its source. A survivor that is ahead of that source then sends only what
  * the source lacks, and DRBD 9.3.3 calls the half-finished copy UpToDate. This cannot happen once the source has met the survivor. The
@@ -16,6 +16,8 @@ export interface ReturnFacts {
   readonly reportOf: (node: string) => readonly StorageEntry[] | undefined
   /** For how long the node has reported in this epoch. */
   readonly heardForMs: (node: string) => number
+  /** See `ConnectionView`. */
+  readonly tried: ReadonlySet<string>
 }
 
 /** It stays a resync source until it has received the survivor's bitmap. */
@@ -23,7 +25,7 @@ const isUncompared = ({ volumes }: Connection): boolean =>
   volumes.some(({ replicationState }) => replicationState === 'Off' || replicationState === 'WFBitMapS')
 
 /** Whether a survivor keeps this fenced replica out, because it may be resyncing from another one that is still away. */
-export function awaitsSource({ resource, fenceOf, reportOf, heardForMs }: ReturnFacts, target: Connection): boolean {
+export function awaitsSource({ resource, fenceOf, reportOf, heardForMs, tried }: ReturnFacts, target: Connection): boolean {
   if (!isComplete(resource) || isDisklessPeer(target) || target.connectionState === 'Connected') return false
   const endOf = ({ peer }: Connection): StorageEntry | undefined => reportOf(peer)?.[0]
   // A volume that is not up yet has no verdict, and an agent of 0.3.0 does not report an incomplete disk.
@@ -34,6 +36,8 @@ export function awaitsSource({ resource, fenceOf, reportOf, heardForMs }: Return
   const recencyOf = (one: Connection): number => (isIncomplete(one) ? 0 : (fenceOf(one.peer) ?? 0))
   return resource.connections.some((source) => {
     if (source === target || isDisklessPeer(source) || fenceOf(source.peer) === undefined || !isUncompared(source)) return false
+    // The second one is paused before it connects, and would then resync from the first (pauses.ts).
+    if (tried.has(source.peer)) return true
     // It cannot connect yet anyway, and only its next report shows its disk.
     if (endOf(target)?.verdict === undefined) return true
     if (recencyOf(source) <= recencyOf(target)) return false

@@ -155,7 +155,7 @@ export function connectionView(facts: PlanFacts, membership: Membership, resourc
 
 /** Whether a fenced node that is Secondary would harm a replica if it connected now. */
 function isTooEarly(facts: PlanFacts, membership: Membership, resource: Resource, node: NodeId, demoted: readonly string[]): boolean {
-  const { state, saved, learnedAtMs, nowMs } = facts
+  const { state, saved, tried, learnedAtMs, nowMs } = facts
   const { memory = new Map() } = saved
   const { fenced } = namesOf(membership)
   const reportOf = (peer: string) => reportOn(facts, membership, resource.name, peer)
@@ -172,7 +172,7 @@ function isTooEarly(facts: PlanFacts, membership: Membership, resource: Resource
   if (lost === undefined) return false
   const fenceOf = (peer: string) => (fenced.has(peer) ? memberOf(membership, peer as NodeId)?.lastFence : undefined)
   const heardForMs = (peer: string): number => nowMs - Math.max(learnedAtMs, facts.firstReports?.get(peer)?.receivedAtMs ?? -Infinity)
-  if (formatOf(membership) >= FORMAT_WITH_VERDICTS && awaitsSource({ resource, fenceOf, reportOf, heardForMs }, lost)) return true
+  if (formatOf(membership) >= FORMAT_WITH_VERDICTS && awaitsSource({ resource, fenceOf, reportOf, heardForMs, tried }, lost)) return true
   if (!isStillCurrent(saved.verdict, membership, self)) return false
   const statedFreezeMode = statedPeers(saved, membership)
   return awaitsGeneration(
