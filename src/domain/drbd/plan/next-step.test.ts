@@ -96,6 +96,18 @@ describe('fenced peers that have returned and killed their workloads', () => {
     expect([{}, { ordered: new Set() }, { hasFailed: true }].map(stepOf)).toEqual(['pause-sync', 'connect', 'connect'])
   })
 
+  test('are not paused for a replica that is overdue or refused', () => {
+    const pausedWith = (b2: End, tried: readonly string[]) => {
+      const resource = volumeWith({ b1: { ...AWAY, connectionState: 'StandAlone' }, b2 })
+      const { saved, reports } = factsWith([], resource)
+      const facts = { ...planFactsOf(first, { ...saved, unlocked: saved.touched }), reports }
+      const step = nextStep({ ...facts, ordered: new Set(['b2']), tried: new Set(tried) }, snapshotOf(resource), resource)
+      return step.command.kind === 'pause-resync' && step.command.peer
+    }
+    const refused: End = { ...AWAY, connectionState: 'StandAlone' }
+    expect([pausedWith(AWAY, ['b2']), pausedWith(AWAY, []), pausedWith(refused, ['b2'])]).toEqual(['b1', 'b2', 'b2'])
+  })
+
   test('are also paused after their un-fence, for as long as their connections are unlocked', () => {
     const resource = volumeWith({ b1: { ...AWAY, connectionState: 'StandAlone' }, b2: AWAY })
     const { saved, reports } = factsWith([], resource)

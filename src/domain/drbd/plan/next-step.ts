@@ -24,6 +24,7 @@ import { readAtMsOf } from '../adapter/snapshot.ts'
 import type { SurvivorView } from './survivor-view.ts'
 import { doubtAboutData, planPromotion, planSurvivor } from './survivor.ts'
 import { planConsistentSource, planPromotedSource } from './consistent-source.ts'
+import { isOnItsWay } from './return-order.ts'
 import { judgeReplica } from '../volume/verdict.ts'
 import { leavingNodes } from '../site/reports.ts'
 import { connectionView, holdOf, mayRetry, repairView, type PlanFacts, reportOn, survivorView } from './views.ts'
@@ -42,8 +43,9 @@ export function nextStep(facts: PlanFacts, snapshot: KnownDrbd, resource: Resour
   const admitted = step.kind === 'run' && step.command.kind === 'connect' ? step.command.peer : undefined
   const isReturning = (peer: string): boolean =>
     saved.touched.has(peer) && (saved.unlocked.has(peer) || state.epoch.fences.has(peer as NodeId))
-  const returning = [...facts.ordered, ...(admitted === undefined || facts.ordered.has(admitted) ? [] : [admitted])].filter(isReturning)
-  const pause = planPause(view, copies && saved.suspicion?.kind, returning)
+  const expected = resource.connections.filter((one) => isOnItsWay(one, facts.tried)).map(({ peer }) => peer)
+  const returning = new Set([...expected, ...(admitted === undefined ? [] : [admitted]), ...facts.ordered])
+  const pause = planPause(view, copies && saved.suspicion?.kind, [...returning].filter(isReturning))
   const first = reads ?? (admitted === undefined || facts.hasFailed ? undefined : pause)
   // Only the cut of a fenced peer and a demotion are more urgent.
   if (step.kind === 'run' && (!first || step.command.kind === 'disconnect-force' || step.command.kind === 'secondary-force')) return step

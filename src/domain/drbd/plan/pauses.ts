@@ -46,8 +46,8 @@ function awaitsEmptyResync({ self, reportOf, suspects, currentReplicas }: Repair
 
 /**
  * @param state the suspicion of this replica, if the agents may repair it
- * @param returning fenced replicas that this agent is connecting, in that order. The second is paused beforehand, because both would begin
- *   at the same block
+ * @param returning fenced replicas that this agent is connecting, in the order in which it expects them. The second is paused
+ *   beforehand, because both would begin at the same block
  */
 export function planPause(
   view: RepairView,

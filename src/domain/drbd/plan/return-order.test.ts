@@ -53,6 +53,7 @@ test.each<[string, Case]>([
 test.each<[string, Case]>([
   ['b2 has met the survivor', { ...RESYNCING, ends: { b2: {} } }],
   ['the survivor has just connected b2', { b1: up('b2', false), ends: { b2: {} }, tried: ['b2'] }],
+  ['DRBD has refused b2', { b1: up('b2', false), ends: { b2: { ...AWAY, connectionState: 'StandAlone' } }, tried: ['b2'] }],
   ['b2 stays away', { b1: up('b2', false, INCOMPLETE) }],
   ['b2 has no agent, and no disk to resync from', { b1: [UNSERVED] }],
   ['b2 has reached nobody for four minutes', { b1: up('b2', false, INCOMPLETE), b2: up('b1', false), heardForMs: 240_000 }],

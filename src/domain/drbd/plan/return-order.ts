@@ -24,6 +24,10 @@ export interface ReturnFacts {
 const isUncompared = ({ volumes }: Connection): boolean =>
   volumes.some(({ replicationState }) => replicationState === 'Off' || replicationState === 'WFBitMapS')
 
+/** This agent has just admitted it, and DRBD has not refused it. */
+export const isOnItsWay = ({ peer, connectionState }: Connection, tried: ReadonlySet<string>): boolean =>
+  tried.has(peer) && connectionState !== 'StandAlone'
+
 /** Whether a survivor keeps this fenced replica out, because it may be resyncing from another one that is still away. */
 export function awaitsSource({ resource, fenceOf, reportOf, heardForMs, tried }: ReturnFacts, target: Connection): boolean {
   if (!isComplete(resource) || isDisklessPeer(target) || target.connectionState === 'Connected') return false
@@ -37,7 +41,7 @@ export function awaitsSource({ resource, fenceOf, reportOf, heardForMs, tried }:
   return resource.connections.some((source) => {
     if (source === target || isDisklessPeer(source) || fenceOf(source.peer) === undefined || !isUncompared(source)) return false
     // The second one is paused before it connects, and would then resync from the first (pauses.ts).
-    if (tried.has(source.peer)) return true
+    if (isOnItsWay(source, tried)) return true
     // It cannot connect yet anyway, and only its next report shows its disk.
     if (endOf(target)?.verdict === undefined) return true
     if (recencyOf(source) <= recencyOf(target)) return false

@@ -105,12 +105,12 @@ test('a paused resync is reconnected if the one from another source waits withou
 })
 
 test('the source of an aborted resync is reconnected if the other one waits without a reason', () => {
-  const reconnected = (resyncSuspended: string) => {
+  const reconnected = (resyncSuspended: string, b1: End = { peerDiskState: 'Inconsistent' }) => {
     const a1: End = { replicationState: 'PausedSyncT', resyncSuspended }
-    const resource = volumeWith({ a1, b1: { peerDiskState: 'Inconsistent' } }, { disk: 'Inconsistent' })
+    const resource = volumeWith({ a1, b1 }, { disk: 'Inconsistent' })
     return [...nextStalls(new Map(), repairReading('b2', resource)).keys()]
   }
-  expect([reconnected('no'), reconnected('peer')]).toEqual([['b1'], []])
+  expect([reconnected('no'), reconnected('peer'), reconnected('no', { peerRole: 'Primary' })]).toEqual([['b1'], [], []])
 })
 
 test('a resync is no progress while its target does not reach the writer', () => {

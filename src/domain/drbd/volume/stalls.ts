@@ -50,7 +50,9 @@ const lacksWriter = ({ peer }: Connection, { resource, reportOf }: StallReading)
 function blocksOtherSource(connection: Connection, { resource, hasResyncLimit }: StallReading): boolean {
   const waitsInVain = ({ volumes }: Connection): boolean =>
     volumes.some(({ replicationState, resyncSuspended }) => replicationState === 'PausedSyncT' && resyncSuspended === 'no')
-  return hasResyncLimit !== true && resource.connections.some((one) => one !== connection && waitsInVain(one))
+  // A reconnect stalls a Primary's VM, so a guess is not enough.
+  const mayBlock = connection.peerRole !== 'Primary' || isIn(connection, 'PausedSyncT')
+  return hasResyncLimit !== true && mayBlock && resource.connections.some((one) => one !== connection && waitsInVain(one))
 }
 
 /**
