@@ -90,7 +90,7 @@ export const replicaMutations: readonly DirectedMutation[] = [
   },
   {
     name: 'a source resyncs two targets at once beside a diskless writer',
-    edits: [edit('domain/drbd/plan/pauses.ts#waitingTargets', 'targets.length + expected.length < 2', 'true')],
+    edits: [edit('domain/drbd/plan/pauses.ts#waitingTargets', 'all.length < 2', 'true')],
     caughtBy: 'P4 no stale start',
     seeds: 3,
     schedule: (seed) =>
