@@ -96,6 +96,15 @@ describe('fenced peers that have returned and killed their workloads', () => {
     expect([{}, { ordered: new Set() }, { hasFailed: true }].map(stepOf)).toEqual(['pause-sync', 'connect', 'connect'])
   })
 
+  test('are connected before a replica that DRBD has refused is tried again', () => {
+    const closed: End = { ...AWAY, connectionState: 'StandAlone' }
+    const resource = volumeWith({ b1: closed, b2: closed })
+    const { saved, reports } = factsWith([], resource)
+    const facts = { ...planFactsOf(first, saved), reports, ordered: new Set(['b1']) }
+    const { command } = nextStep(facts, snapshotOf(resource), resource)
+    expect(command).toMatchObject({ kind: 'connect', peer: 'b2' })
+  })
+
   test('are not paused for a replica that is overdue or refused', () => {
     const pausedWith = (b2: End, tried: readonly string[]) => {
       const resource = volumeWith({ b1: { ...AWAY, connectionState: 'StandAlone' }, b2 })

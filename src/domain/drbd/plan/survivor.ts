@@ -40,7 +40,11 @@ export function planSurvivor(view: SurvivorView): NextStep {
   // A fenced peer discards its writes only while the volume is reported as free, so reconnecting it must not change that report.
   const isFree = takeover?.kind === 'done' && awaited.every(({ connection }) => connection.connectionState === 'Connected')
   // The takeover may be waiting for one of these peers.
-  for (const { step } of steps) if (step.kind === 'run') return { ...step, isFree }
+  const commands = steps.flatMap(({ connection, step }) => (step.kind === 'run' ? [{ connection, step }] : []))
+  // A replica that DRBD keeps refusing must not keep the other one out (return-order.ts).
+  const isRetry = ({ peer, connectionState }: Connection): boolean => view.ordered.has(peer) && connectionState === 'StandAlone'
+  const next = commands.find(({ connection }) => !isRetry(connection)) ?? commands[0]
+  if (next !== undefined) return { ...next.step, isFree }
   if (takeover !== undefined && takeover.kind !== 'done') return takeover
   if (awaited[0] !== undefined) return awaited[0].step
   const [stale] = view.unreadable
