@@ -170,7 +170,7 @@ function isSuspectPeer({ resource, suspects, unread, late, reportOf }: RepairVie
 }
 
 /** A diskless node must not read from a suspect replica, unless that is its last one. A pod can open the volume at any time. */
-function mayStopReading(view: RepairView): boolean {
+export function mayStopReading(view: RepairView): boolean {
   const { resource, shown, unread } = view
   // Options that could not be read do not turn reads on.
   const isReadable = (one: Connection): boolean =>

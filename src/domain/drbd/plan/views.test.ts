@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { planFactsOf } from '../../../../test/support/drbd-node.ts'
+import { planFactsOf, snapshotOf } from '../../../../test/support/drbd-node.ts'
 import { agent, fencing, first, heartbeat, lifeOf, unfencing } from '../../../../test/support/protocol-states.ts'
 import { storageEntry } from '../../../../test/support/storage-entry.ts'
 import { nodeId } from '../../../consensus/protocol/ids.ts'
@@ -96,6 +96,27 @@ describe('a diskless writer without data, whose replicas on b1 and b2 have kille
       admitsB1({}, [connecting, connection('b2', 'Connected', 'UpToDate')], ['b1']),
     ]).toEqual([true, false, false])
   })
+})
+
+test('a diskless writer keeps a resync target that it has admitted, if it can do without reading that one', () => {
+  const membership = fencing(first, 'b1')
+  const resource = volumeWith({ a2: {}, b1: { peerDiskState: 'Inconsistent' } }, { role: 'Primary', disk: 'Diskless' })
+  const [shown] = snapshotOf(resource).shown
+  const keeps = ({ quorum = 'off', ordered = ['b1'], a2 = {}, saved = {}, isClient = true }): boolean => {
+    const options = { ...shown, quorum, connections: shown.connections.map((one) => ({ ...one, allowRemoteRead: true })) }
+    const facts = {
+      ...planFactsOf(membership, { ...NEW_VOLUME, ...saved }, 'b1'),
+      shown: options,
+      ordered: new Set(ordered),
+      learnedAtMs: 0,
+    }
+    const { connections } = volumeWith({ a2, b1: { peerDiskState: 'Inconsistent' } })
+    const reported = { b1: [storageEntry('a2')], a2: [storageEntry('b1', { isPeerSkipped: true })] }
+    return writerView(facts, membership, reported, { connections, volumes: [{ diskState: 'Diskless', isClient }] }).rejoining.has('b1')
+  }
+  const besideSuspect = { saved: { accused: new Map([['a2', { need: 'marks', atMs: 0, signal: 0 }]]) } }
+  expect(keeps({})).toBe(true)
+  expect([{ quorum: 'majority' }, { ordered: [] }, { a2: AWAY }, besideSuspect, { isClient: false }].filter(keeps)).toEqual([])
 })
 
 test('a diskless writer keeps only those replicas closed that are away', () => {

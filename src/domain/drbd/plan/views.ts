@@ -32,7 +32,7 @@ import { suspectPeers } from '../volume/accusations.ts'
 import type { BitmapUuid } from '../volume/bitmap-uuids.ts'
 import { heldPeers } from './hold.ts'
 import { awaitsGeneration } from './new-generation.ts'
-import { canStopReads, type RepairView } from './repair.ts'
+import { canStopReads, mayStopReading, type RepairView } from './repair.ts'
 import { awaitsSource } from './return-order.ts'
 import { lostAtMsOf } from '../volume/memory.ts'
 import { lateReplicas } from '../volume/old-generation.ts'
@@ -339,11 +339,11 @@ const readsFromPeers = (resource: Resource): boolean => isDiskless(resource) || 
 function mayBeRead(facts: PlanFacts, membership: Membership, resource: Resource, node: NodeId): boolean {
   if (!readsFromPeers(resource)) return true
   // This agent has admitted the replica, and every write since has gone to it. It stays the newest if its source loses its disk.
-  const isWrittenTo = (peer: string): boolean =>
-    resource.role === 'Primary' &&
-    facts.ordered.has(peer) &&
-    resource.connections.some((one) => one.peer === peer && isConnectedUpToDate(one))
+  const isWrittenTo = (peer: string, hasState = isConnectedUpToDate): boolean =>
+    resource.role === 'Primary' && facts.ordered.has(peer) && resource.connections.some((one) => one.peer === peer && hasState(one))
   if (isWrittenTo(node)) return true
+  // The resync of a target may have just ended, and a disconnect would then cost a full copy.
+  if (isWrittenTo(node, isIncompletePeer) && facts.shown && mayStopReading(repairView(facts, membership, resource))) return true
   const reportOf = (peer: string): readonly StorageEntry[] | undefined => reportOn(facts, membership, resource.name, peer)
   const ends = reportOf(node)
   if (ends === undefined) return false
