@@ -143,20 +143,27 @@ function createHeartbeat(handler: Handler): { beat(): void; stop(): void } {
 /** @param node its context has the API as virt-handler itself */
 export function createVirtHandler(node: MigratingNode, isConnected: () => boolean): VirtHandler {
   const { context, host } = node
-  const plan = (step: Step, vmi: VirtualMachineInstance, afterMs: number): void => queue.addAfter(`${step} ${vmi.metadata.uid}`, afterMs)
+  const plan = (step: Step, vmi: VirtualMachineInstance, afterMs: number): void => queueOf(vmi.metadata.uid).addAfter(step, afterMs)
   const handler: Handler = { ...node, isConnected, plan }
   const heartbeat = createHeartbeat(handler)
   const instanceOf = (uid: string | undefined): VirtualMachineInstance | undefined =>
     readAll(context.api, 'virtualmachineinstances').find(({ metadata }) => metadata.uid === uid)
 
-  const queue: WorkQueue = createWorkQueue(context, `virt-handler ${host.name}`, async (key) => {
-    const [step, uid] = key.split(' ')
-    const vmi = instanceOf(uid)
-    if (vmi !== undefined && isConnected() && !isVmiFinal(vmi)) await advance(handler, vmi, step)
-  })
+  // A frozen guest holds up its handover, which must not delay the other instances.
+  const queues = new Map<string, WorkQueue>()
+  let isStopped = false
+  function queueOf(uid: string): WorkQueue {
+    const work = async (step: string): Promise<void> => {
+      const vmi = instanceOf(uid)
+      if (vmi !== undefined && !isStopped && isConnected() && !isVmiFinal(vmi)) await advance(handler, vmi, step)
+    }
+    const queue = queues.get(uid) ?? createWorkQueue(context, `virt-handler ${host.name}`, work)
+    queues.set(uid, queue)
+    return queue
+  }
 
   return {
-    see: (vmiUid) => queue.add(`see ${vmiUid}`),
+    see: (vmiUid) => queueOf(vmiUid).add('see'),
     async launcherEnded(pod, outcome) {
       const vmi = instanceOf(vmiUidOf(pod))
       if (vmi === undefined || isVmiFinal(vmi) || vmi.status?.nodeName !== host.name || !isLauncher(pod)) return
@@ -166,11 +173,12 @@ export function createVirtHandler(node: MigratingNode, isConnected: () => boolea
     },
     connected() {
       heartbeat.beat()
-      for (const vmi of readAll(context.api, 'virtualmachineinstances')) queue.add(`see ${vmi.metadata.uid}`)
+      for (const vmi of readAll(context.api, 'virtualmachineinstances')) queueOf(vmi.metadata.uid).add('see')
     },
     stop() {
       heartbeat.stop()
-      queue.stop()
+      isStopped = true
+      for (const queue of queues.values()) queue.stop()
     },
   }
 }
