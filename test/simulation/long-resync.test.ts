@@ -317,7 +317,7 @@ describe('a room that returns with two of three replicas', () => {
 
   test.each([
     ['before the writer, and the resync from the survivor continues', [B1, A2], 0],
-    ['after the writer, and gets a full copy', [A2, B1], 1],
+    ['after the writer, and gets a full copy, as does the replica that then resyncs from it', [A2, B1], 2],
   ])('has a target that an operator has paused meet the older replica %s', async (_, order, copies) => {
     const site = await returningSite(1)
     const [volume] = site.world.volumes as [Mesh]
@@ -335,7 +335,8 @@ describe('a room that returns with two of three replicas', () => {
     runMeshCommand(volume, target, { kind: 'resume-resync', ...command }, 0)
     site.apply({ kind: 'heal' })
     await site.wait(70_000)
-    expect([site.isResyncing, site.suspects, hasGap(target), countOf(site, 'drbd copy-all')]).toEqual([false, [], false, copies])
+    const hasAnyGap = volume.sides.some((side) => side.part === 'replica' && hasGap(side))
+    expect([site.isResyncing, site.suspects, hasAnyGap, countOf(site, 'drbd copy-all')]).toEqual([false, [], false, copies])
   })
 })
 
