@@ -34,6 +34,12 @@ async function cutStorage(site: Site, from: string, to: string, forMs: number): 
   await site.wait(forMs)
 }
 
+function replaceDisk(site: Site, target: 'a1' | 'b1', resyncMs: number): void {
+  for (const how of ['disk-fails', 'disk-replaced'] as const) site.apply({ kind: 'storage', target, how })
+  const disk = meshSideOn(site.world.volumes[0] as Mesh, target === 'a1' ? A1 : B1) as MeshSide
+  disk.syncedAtMs = site.world.timeline.nowMs + resyncMs
+}
+
 /** The writers resume without b1 in their old data generation, so its replicas wait for a full copy when it is back. */
 async function withSuspectsOnB1(change: Partial<SitePlan> = {}, isSuspended = false): Promise<Site> {
   const site = await siteOf(change)
@@ -98,8 +104,7 @@ test("a suspect replica on the VM's own node is repaired only after the VM has m
 /** No write comes between the two disks. So the first cut gives the new disk on b1 the data generation in which b2 is then left behind. */
 async function withNewDiskBesideLostReplica(): Promise<Site> {
   const site = await siteOf({ volumes: [{ home: 'a2', replicas: ['a1', 'b1', 'b2'] }], fullCopyMs: 30_000 })
-  for (const how of ['disk-fails', 'disk-replaced'] as const) site.apply({ kind: 'storage', target: 'b1', how })
-  Object.assign(meshSideOn(site.world.volumes[0] as Mesh, B1) ?? {}, { syncedAtMs: HOUR_MS })
+  replaceDisk(site, 'b1', HOUR_MS)
   await site.wait(5_000)
   await cutStorage(site, 'a1', 'b1', 3_000)
   site.apply({ kind: 'heal' })
@@ -122,6 +127,34 @@ test.each([
   await site.wait(45_000)
   expect([disk.disk, hasGap(disk), site.suspects, site.harm([]).violations]).toEqual(['UpToDate', false, [], []])
   expect(early).toEqual([['vm0 on b1'], []])
+})
+
+/** The VM writes only to a1 when it loses that replica. During the freeze, b1 catches up, and a1 gets a new disk. */
+async function afterNewDiskDuringFreeze(isAgentDown: boolean): Promise<Site> {
+  const site = await siteOf({ volumes: [{ home: 'a2', replicas: ['a1', 'b1'] }], fullCopyMs: 30_000 })
+  site.apply({ kind: 'power-off', target: 'b1' })
+  await site.wait(60_000)
+  await cutStorage(site, 'a2', 'b1', 0)
+  await cutStorage(site, 'a2', 'a1', 3_000)
+  site.apply({ kind: 'power-on', target: 'b1' })
+  await site.wait(40_000)
+  site.beginEvent()
+  if (isAgentDown) site.apply({ kind: 'crash', target: 'a2', backMs: 8_000 })
+  replaceDisk(site, 'a1', 30_000)
+  await site.wait(3_000)
+  site.apply({ kind: 'heal' })
+  await site.wait(120_000)
+  return site
+}
+
+test('a frozen VM is restarted if its pending write can reach only a new disk', async () => {
+  const site = await afterNewDiskDuringFreeze(false)
+  expect([site.writers, site.suspects, site.harm([])]).toMatchObject([['a2'], [], { violations: [], killed: 1 }])
+})
+
+test("that write is lost if the VM's agent is down", async () => {
+  const site = await afterNewDiskDuringFreeze(true)
+  expect(site.harm([]).violations[0]).toMatch(/^lost-write/)
 })
 
 test('a VM without any replica does not recover if a snapshot ends meanwhile', async () => {

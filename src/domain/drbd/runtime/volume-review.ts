@@ -8,12 +8,13 @@ import { entriesFor, type StorageEntry } from '../../../consensus/wire/storage-r
 import type { Env } from '../../env.ts'
 import type { KnownDrbd } from '../adapter/drbdsetup.ts'
 import { type FreezeJudgement, isFreezing, judgeFreezeMode } from '../volume/freeze-mode.ts'
-import { frozenWriter, nextKill } from '../volume/frozen-writers.ts'
+import { frozenWriter } from '../volume/frozen-writers.ts'
 import { nextHeldWrite } from '../volume/hanging-writes.ts'
 import { isSameMemory, remember } from '../volume/memory.ts'
 import { type Connection, isAllConnected, isSameData, resyncTargets } from '../model.ts'
 import { keepStatements, steadyAfter } from '../volume/freeze-statements.ts'
 import { nextMigrationTarget, type OtherPrimary } from '../volume/migration-target.ts'
+import { nextKill } from '../volume/pending-writes.ts'
 import { nextRefusals } from '../volume/refusals.ts'
 import { FORMAT_WITH_DISK_FLAGS, ownEntries } from '../volume/report.ts'
 import { NO_STATEMENTS, peerStatements } from '../site/reports.ts'
@@ -76,8 +77,10 @@ export class VolumeReview {
   /** Records whether a Primary waits for a replica, and whether its pods must be paused or killed. It needs the memory from before the reading. */
   writer(volume: UpVolume): void {
     const { resource, shown, saved } = volume
-    volume.kill = nextKill(volume.kill, resource)
-    const reading = { resource, memory: saved.memory, primaries: () => this.#otherPrimaries(volume.name), nowMs: this.#options.nowMs() }
+    const [nowMs, now] = [this.#options.nowMs(), this.#membership()]
+    const reportOf = (peer: string) => now && this.#options.peers.on(volume.name, peer as NodeId, now, nowMs)
+    volume.kill = nextKill(volume.kill, { resource, mirrors: saved.mirrors, reportOf, nowMs })
+    const reading = { resource, memory: saved.memory, primaries: () => this.#otherPrimaries(volume.name), nowMs }
     if (!this.#options.state().brakes.isDryRun) volume.migrationTarget = nextMigrationTarget(volume.migrationTarget, reading)
     if (!saved.frozen && (resource.role !== 'Primary' || isAllConnected(resource))) return
     const { volumes } = this.#options

@@ -1,7 +1,6 @@
 import { expect, test } from 'vitest'
-import { AWAY, volumeWith } from '../../../../test/support/repair-readings.ts'
 import { recordedStatus, remembered } from '../../../../test/support/survivor-views.ts'
-import { type FrozenWriter, frozenWriter, nextKill, type WriterReading } from './frozen-writers.ts'
+import { type FrozenWriter, frozenWriter, type WriterReading } from './frozen-writers.ts'
 import type { Resource } from '../model.ts'
 
 const lost = recordedStatus('lost-peer')
@@ -69,26 +68,4 @@ test('a writer that was never frozen is not paused', () => {
 
 test('a Secondary is never a frozen writer', () => {
   expect(after(undefined, { ...primary({}), role: 'Secondary' }, justConnected)).toBeUndefined()
-})
-
-test('a resync target that loses its source with pending requests is killed once, also after the reconnect', () => {
-  const stranded = volumeWith({ b1: AWAY }, { role: 'Primary', disk: 'Inconsistent', hasStrandedRequests: true })
-  const connected = volumeWith({ b1: {} }, { role: 'Primary', disk: 'Inconsistent' })
-  expect([nextKill(undefined, stranded), nextKill('due', connected)]).toEqual(['due', 'due'])
-  expect([nextKill('done', stranded), nextKill('done', connected)]).toEqual(['done', undefined])
-})
-
-test('an idle writer is not killed, nor is a diskless one, whose writes DRBD sends again', () => {
-  const idle = volumeWith({ b1: AWAY }, { role: 'Primary', disk: 'Inconsistent' })
-  const diskless = volumeWith({ b1: AWAY }, { role: 'Primary', disk: 'Diskless', hasStrandedRequests: true })
-  expect([nextKill(undefined, idle), nextKill(undefined, diskless)]).toEqual([undefined, undefined])
-})
-
-test('pending requests count only once DRBD has set the reads aside, and also on an Outdated disk', () => {
-  const own = { role: 'Primary', disk: 'Outdated', hasStrandedRequests: true } as const
-  const killAt = (connectionState: 'NetworkFailure' | 'Unconnected') =>
-    nextKill(undefined, volumeWith({ b1: { ...AWAY, connectionState } }, own))
-  expect([killAt('NetworkFailure'), killAt('Unconnected')]).toEqual([undefined, 'due'])
-  const client = { ...AWAY, connectionState: 'NetworkFailure', isPeerClient: true } as const
-  expect(nextKill(undefined, volumeWith({ b1: AWAY, a2: client }, own))).toBe('due')
 })

@@ -5,12 +5,11 @@
  * acknowledge writes alone, while the other room relies on its being frozen. So the agent pauses the volume's pods from the moment when
  * both suspensions meet, and after any thaw that it did not cause.
  *
- * DRBD itself thaws a Primary whose own disk is failed, new or behind. Its pods are paused as soon as it loses a replica. If a resync target
- * loses its last source, DRBD later acknowledges its pending writes without sending them, and the resync overwrites them. So its pods are killed.
+ * DRBD itself thaws a Primary whose own disk is failed, new or behind. Its pods are paused as soon as it loses a replica.
  */
 import { isFreezing, staysFrozen } from './freeze-mode.ts'
 import { type ReplicaMemory, wasConnected } from './memory.ts'
-import { type Connection, type ConnectionState, hasDisk, isDisklessPeer, isKnownBehind, type Resource } from '../model.ts'
+import { type Connection, hasDisk, isDisklessPeer, isKnownBehind, type Resource } from '../model.ts'
 import type { ShownResource } from '../adapter/show.ts'
 
 /** A Primary that must not write until these replicas return, or until this agent may continue without them. */
@@ -55,16 +54,4 @@ export function frozenWriter(before: FrozenWriter | undefined, reading: WriterRe
   const peers = [...new Set([...(before?.peers.filter(isStillLost) ?? []), ...lost])]
   if (peers.length === 0 || (!suspended.fencing && peers.every(mayContinueWithout))) return undefined
   return { peers, isPaused: isIncomplete || suspended.user || !suspended.fencing }
-}
-
-/** Each loss of the last source orders one kill. The order outlasts the reconnect, at which DRBD acknowledges the writes. */
-export type Kill = 'due' | 'done' | undefined
-
-const CLEANED_UP: ReadonlySet<ConnectionState> = new Set(['StandAlone', 'Unconnected', 'Connecting', 'Connected'])
-
-export function nextKill(before: Kill, resource: Resource): Kill {
-  const isTarget = hasDisk(resource, 'Inconsistent') || hasDisk(resource, 'Outdated')
-  if (resource.hasStrandedRequests !== true || !isTarget) return before === 'due' ? before : undefined
-  // DRBD retries reads, and stops counting them once it has cleaned up the lost connection.
-  return before ?? (resource.connections.every((one) => isDisklessPeer(one) || CLEANED_UP.has(one.connectionState)) ? 'due' : undefined)
 }

@@ -37,7 +37,7 @@ export function startKernels(world: World): void {
     erased: (volume: Mesh, side: MeshSide) => {
       const copy = liveCopy(world, volume.vm, side.node)
       if (copy) noteDoom(world, copy)
-      if (copy && isDoomedUnseen(world, copy)) allow(world, 'droppedWrite')
+      if (copy && side.part === 'replica' && isDoomedUnseen(world, copy)) allow(world, 'droppedWrite')
       // A paused guest never sees the acknowledgement unless it resumes.
       else if (copy?.state === 'paused') copy.hasErased = true
       else if (copy) events.lost(volume, side)

@@ -220,6 +220,7 @@ function meet(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): void {
   const isOfDisks = a.disk !== 'Diskless' && b.disk !== 'Diskless'
   if (isOfDisks ? !joinDisks(mesh, a, b, events) : !fits(mesh, a, b) || !fits(mesh, b, a)) return
   mesh.changes += 1
+  for (const side of [a, b]) resendToTarget(mesh, side, side === a ? b : a, events)
   for (const side of [a, b]) raiseTarget(mesh, side, side === a ? b : a, events)
   for (const side of [a, b]) mistakeNewDisk(mesh, side, side === a ? b : a, events)
   if (!atA.isPeerOutdated) meetAsWriter(mesh, a, b)
@@ -377,6 +378,12 @@ function announceRise(mesh: Mesh, replica: MeshSide, connecting?: MeshSide): voi
     const back = peer === connecting ? undefined : endTo(peer, replica.node)
     if (back) signalOn(mesh, peer, back, 'peerDiskRose')
   }
+}
+
+function resendToTarget(mesh: Mesh, writer: MeshSide, target: MeshSide, events: MeshEvents): void {
+  if (writer.part === 'replica' || writer.hangsAt?.includes(target.node) !== true || !hasDoomedWrite(mesh, writer)) return
+  events.erased(mesh, writer)
+  writer.isHanging = false
 }
 
 /** Seen on DRBD 9.3.3: the target of a full copy that has lost its source becomes UpToDate as a diskless writer of its generation connects. */

@@ -100,6 +100,8 @@ export interface MeshSide {
   isHanging: boolean
   /** That write is on its own Inconsistent disk. */
   isHangingOnTarget?: boolean
+  /** The peers that were connected when that write began. DRBD sends it to no other. */
+  hangsAt?: readonly number[]
   /** It lost a Primary, and shows its disk as Consistent until every connected peer answers or times out. */
   isAsking: boolean
   /** Its satellite pod, and with it the network namespace of its connections, is gone until then. */
@@ -365,13 +367,20 @@ export const hasDataAccess = (mesh: Mesh, side: MeshSide): boolean =>
     (end) => end.connection === 'Connected' && !end.isUnread && (linkedPeer(mesh, side, end)?.disk ?? 'UpToDate') === 'UpToDate',
   )
 
-/** A writer on a resync target has noticed the loss of its last source, and a write hangs. */
-export const hasDoomedWrite = (mesh: Mesh, side: MeshSide): boolean =>
+/** A writer without a complete disk has noticed the loss of its last source, and a write hangs. */
+export const hasStrandedWrite = (mesh: Mesh, side: MeshSide): boolean =>
   side.isHanging &&
-  side.isHangingOnTarget === true &&
-  side.disk === 'Inconsistent' &&
+  (side.part !== 'replica' || (side.isHangingOnTarget === true && side.disk === 'Inconsistent')) &&
   side.ends.some((end) => end.isLocked && end.connection !== 'Connected') &&
   !side.ends.some((end) => end.connection === 'Connected' && meshSideOn(mesh, end.peer)?.disk === 'UpToDate')
+
+/** Seen on DRBD 9.3.3: a write that can reach only resync targets is acknowledged at the reconnect, and the resync overwrites it. */
+export function hasDoomedWrite(mesh: Mesh, side: MeshSide): boolean {
+  if (side.part === 'replica') return hasStrandedWrite(mesh, side)
+  const isLostTarget = (peer: number): boolean =>
+    endTo(side, peer)?.connection !== 'Connected' && meshSideOn(mesh, peer)?.disk === 'Inconsistent'
+  return side.isHanging && side.isFrozen && side.hangsAt?.every(isLostTarget) === true
+}
 
 /** Seen on DRBD 9.3.3: the write hangs until a replica is lost or stops being UpToDate, and no mark shows it. */
 export function awaitsConfirmation(mesh: Mesh, side: MeshSide): boolean {
@@ -491,7 +500,10 @@ export function writeToMesh(mesh: Mesh, node: number, { passes, isLostFor, nowMs
     if (end.connection !== 'Connected') continue
     const peer = passes(node, end.peer) ? linkedPeer(mesh, side, end) : undefined
     if (!peer?.isUp) {
-      if (!side.isHanging) for (const one of mesh.sides) one.hasHangingWrite = one.isUp && passes(node, one.node)
+      if (!side.isHanging) {
+        for (const one of mesh.sides) one.hasHangingWrite = one.isUp && passes(node, one.node)
+        side.hangsAt = side.ends.filter(({ connection }) => connection === 'Connected').map((one) => one.peer)
+      }
       side.isHanging = true
       side.isHangingOnTarget = side.disk === 'Inconsistent'
       return false
