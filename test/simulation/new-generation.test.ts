@@ -133,3 +133,22 @@ test('a fenced replica resyncs without waiting for a writer that resumed before 
   const { connection } = endTo(meshSideOn(site.world.volumes[0] as Mesh, 0) as MeshSide, 2) ?? {}
   expect([site.writers, connection]).toEqual([['a2'], 'Connected'])
 })
+
+test('a slow takeover starts the generation before it connects the fenced replica', async () => {
+  const volumes = Array.from({ length: 4 }, () => ({ home: 'b2', replicas: ['a1', 'b1'] }))
+  const site = new Site({ seed: 3, nodesOfRooms: [2, 2], hasReconnectRaces: true, volumes })
+  await site.wait(10_000)
+  site.beginEvent()
+  for (const from of ['a', 'b']) site.apply({ kind: 'cut', from, to: 'api', isOneWay: false })
+  site.apply({ kind: 'cut', from: 'a', to: 'b', isOneWay: false })
+  const isCut = (volume: Mesh): boolean => endTo(meshSideOn(volume, 0) as MeshSide, 2)?.connection === 'StandAlone'
+  await site.waitUntil(() => site.world.volumes.every(isCut), 8_000)
+  site.apply({ kind: 'storage', target: 'a1', how: 'hang', forMs: 20_000 })
+  await site.wait(5_000)
+  site.apply({ kind: 'heal', between: ['a', 'b'] })
+  await site.wait(1_000)
+  const before = unsharedWrites(site)
+  await site.wait(40_000)
+  expect([before > 0, unsharedWrites(site), site.suspects]).toEqual([true, 0, []])
+  expect(site.harm([])).toMatchObject({ violations: [], copiedKib: 0 })
+})

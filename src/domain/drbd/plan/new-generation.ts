@@ -96,14 +96,16 @@ export function awaitsGeneration(
 
 /** The last step of a takeover from the writer. The command also lifts every suspension, so nothing may be suspended or about to be. */
 export function planNewGeneration(view: SurvivorView, self: string): NextStep | undefined {
-  const { resource, shown, fenced, rejoining } = view
+  const { resource, shown, fenced, ordered } = view
   const { name, role, volumes, connections, suspended } = resource
   const isIdle = (one: Connection): boolean =>
     one.connectionState === 'Connected'
       ? one.peerRole === 'Secondary' && optionsOf(shown, one)?.allowTwoPrimaries === false && !isBeforeThis({ self, fenced }, one)
       : fenced.has(one.peer)
   const isAtRest = role === 'Secondary' && hasDisk(resource, 'UpToDate') && !Object.values(suspended).includes(true)
-  const lost = connections.find((one) => fenced.has(one.peer) && !rejoining.has(one.peer) && !isDisklessPeer(one))
+  const isOut = ({ peer, connectionState }: Connection): boolean =>
+    fenced.has(peer) && connectionState === 'StandAlone' && !ordered.has(peer)
+  const lost = connections.find((one) => isOut(one) && !isDisklessPeer(one))
   if (lost === undefined || !isAtRest || !connections.every(isIdle) || !wasFrozen(view)) return undefined
   const command = { kind: 'new-generation', resource: name, minors: volumes.map(({ minor }) => minor) } as const
   return { kind: 'run', command, why: `${lost.peer} may have writes that were never acknowledged` }

@@ -101,7 +101,9 @@ interface Takeover extends Situation {
 
 /** The planners after the loss of a peer. The first that has a step decides, and if none has, the survivor's plan is done. */
 const AFTER_A_LOSS: readonly ((takeover: Takeover) => NextStep | undefined)[] = [
-  // Commands come first, because a fenced peer must be disconnected before anything is thawed.
+  // However long the takeover took, its last step precedes the return of a fenced replica.
+  (takeover) => (isReturnDue(takeover) ? newGeneration(takeover) : undefined),
+  // Other commands come first, because a fenced peer must be disconnected before anything is thawed.
   survivorCommand,
   // A tie-breaker can be lost while the survivor's plan waits for other nodes, so its thaw precedes that wait.
   thawWithoutTieBreaker,
@@ -112,7 +114,7 @@ const AFTER_A_LOSS: readonly ((takeover: Takeover) => NextStep | undefined)[] = 
   // This opens the volume to a new writer, so it needs all of the above to be settled.
   ({ facts, membership, view }) => unlockWithoutTieBreaker(facts, membership, view),
   // This node releases the VM only afterwards. A start that another survivor releases can still meet the promotion.
-  ({ facts, view }) => (facts.isNewGenerationDue && !facts.isInUse() ? planNewGeneration(view, facts.state.self.node) : undefined),
+  newGeneration,
 ]
 
 function planUnfenced(facts: PlanFacts, membership: Membership, resource: Resource, snapshot: KnownDrbd): NextStep {
@@ -159,6 +161,13 @@ function helpLeavingPeer({ facts: { state, saved, nowMs }, resource, shown, isTa
   // A stale replica must not outdate the good one.
   const isStale = help?.kind === 'run' && help.command.kind === 'take' && saved.suspicion !== undefined
   return isStale ? undefined : help
+}
+
+const isReturnDue = ({ step, view }: Takeover): boolean =>
+  step.kind === 'run' && step.command.kind === 'connect' && step.isFree === true && doubtWithoutLosers(view) === undefined
+
+function newGeneration({ facts, view }: Takeover): NextStep | undefined {
+  return facts.isNewGenerationDue && !facts.isInUse() ? planNewGeneration(view, facts.state.self.node) : undefined
 }
 
 function survivorCommand(takeover: Takeover): NextStep | undefined {
