@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest'
 import { checkReads } from '../../src/testbed/sim/observer/repairs.ts'
 import { bindPod } from '../../src/testbed/sim/world/api.ts'
+import { attachUser } from '../../src/testbed/sim/world/mesh-changes.ts'
 import { loseEnd } from '../../src/testbed/sim/world/mesh-kernel.ts'
 import {
   closeMesh,
@@ -320,4 +321,21 @@ test('a VM starts on a diskless node that met the older replica first, because n
   const beforeReconnect = site.writers
   await site.wait(15_000)
   expect([beforeReconnect, site.writers, site.suspects, site.harm([]).violations]).toEqual([[undefined], ['a2'], [], []])
+})
+
+test('an idle VM on a resync target stays frozen if a diskless node joins it and its source during a cut', async () => {
+  const site = await siteOf({ volumes: [{ home: 'a1', replicas: ['a1', 'b1'] }] })
+  const [volume] = site.world.volumes as [Mesh]
+  replaceDisk(site, 'a1', 60_000)
+  await site.wait(3_000)
+  await cutStorage(site, 'a1', 'b1', 0)
+  // No simulated VM is idle, and a busy one would be killed.
+  for (const side of volume.sides) side.isSuspended = true
+  await site.wait(3_000)
+  attachUser(volume, B2)
+  await site.wait(5_000)
+  for (const side of volume.sides) side.isSuspended = false
+  site.apply({ kind: 'heal' })
+  await site.wait(120_000)
+  expect([meshSideOn(volume, B1)?.disk, site.writers]).toEqual(['Outdated', [undefined]])
 })

@@ -522,7 +522,8 @@ function isNewestOfAll(mesh: Mesh, side: MeshSide): boolean {
   const peers = linkedPeers(mesh, side)
   const isAwaited = ({ peer }: MeshEnd): boolean => side.disk !== 'Consistent' || meshSideOn(mesh, peer)?.part === 'replica'
   return (
-    peers.length > 0 &&
+    // By DRBD's source, an Outdated disk rises only beside a complete one, or as a diskless writer connects.
+    peers.some(({ disk }) => side.disk !== 'Outdated' || disk === 'Consistent') &&
     !(side.disk === 'Consistent' && mesh.isFreezeMode && peers.some(isDetached)) &&
     side.ends.every((end) => linkedPeer(mesh, side, end) !== undefined || !isAwaited(end)) &&
     peers.every(({ disk, claim }) => disk === 'Inconsistent' || disk === 'Diskless' || (disk !== 'UpToDate' && contains(side.claim, claim)))
