@@ -44,7 +44,7 @@ export const DEFAULT_PING = { pingIntMs: 10_000, pingTimeoutMs: 500 } as const
 
 // Connections.
 
-/** How long after its loss, or its first report in an epoch, a fenced replica waits for the survivors' new data generation. Not measured with many volumes. */
+/** How long after its loss, or its first report in an epoch, a fenced replica waits for a new data generation that this node cannot start yet. Not measured with many volumes. */
 export const MAX_GENERATION_WAIT_MS = 10_000
 /** How long a fenced replica waits for a newer one whose agent is back. It gets no resync meanwhile. Not measured against LINSTOR's start after a boot. */
 export const MAX_SOURCE_WAIT_MS = 240_000

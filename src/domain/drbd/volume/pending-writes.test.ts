@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest'
-import { AWAY, type End, repairReading, type Said, volumeWith } from '../../../../test/support/repair-readings.ts'
+import { AWAY, type End, repairReading, volumeWith } from '../../../../test/support/repair-readings.ts'
 import type { Resource } from '../model.ts'
 import { type Kill, nextKill } from './pending-writes.ts'
 
-const after = (before: Kill, resource: Resource, { said = {} as Said, mirrors = undefined as string[] | undefined, nowMs = 0 } = {}) =>
+const after = (before: Kill, resource: Resource, { said = {}, mirrors = undefined as string[] | undefined, nowMs = 0 } = {}) =>
   nextKill(before, { ...repairReading('a2', resource, { said, nowMs }), mirrors: mirrors && { peers: mirrors, hasLostAll: true } })
 
 test('a resync target that loses its source with pending requests is killed once, also after the reconnect', () => {
