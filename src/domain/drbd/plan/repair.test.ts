@@ -215,8 +215,12 @@ describe('the diskless writer', () => {
     expect(reads({ ...frozen, suspended: { ...frozen.suspended, noData: true } }, { ...isOff, reportOf })).toBeUndefined()
   })
 
-  test('does not count on a silent replica that it has continued without', () => {
-    const readsAfter = (mirrors: readonly string[]) => reads(writer(AWAY, true), { ...isOff, mirrors })
+  test.each([
+    ['is silent', undefined],
+    ['last reported an UpToDate disk', [storageEntry('a2', { isOwnUpToDate: true })]],
+  ])('does not count on a replica that it has continued without, and that %s', (_, report) => {
+    const reportOf = (peer: string) => (peer === 'a1' ? report : undefined)
+    const readsAfter = (mirrors: readonly string[]) => reads(writer(AWAY, true), { ...isOff, mirrors, reportOf })
     expect([readsAfter(['a1', 'b1']), readsAfter(['b1'])]).toEqual([undefined, 'reads-on'])
   })
 

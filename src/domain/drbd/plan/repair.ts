@@ -195,10 +195,10 @@ function readsUnmarkedSuspect({ resource, suspects, unread, reportOf }: RepairVi
 function expectsReadable(view: RepairView): boolean {
   const { connections, suspended } = view.resource
   const isUsable = ({ peer }: Connection): boolean => {
+    // The writer has continued without it. DRBD may not wait for it, and its report may be older than the failure of its disk.
+    if (view.mirrors?.includes(peer) === false) return false
     const [end] = view.reportOf(peer) ?? []
-    // DRBD does not wait for a replica that the writer has continued without.
-    if (end === undefined) return view.mirrors?.includes(peer) !== false
-    if (end.isOwnUpToDate) return true
+    if (end === undefined || end.isOwnUpToDate) return true
     return end.repair?.isIncomplete !== true && end.isDetached !== true && (end.repair?.isUnready === true || suspended.noData)
   }
   return connections.some((one) => !isDisklessPeer(one) && !isSuspectPeer(view, one.peer) && isUsable(one))
