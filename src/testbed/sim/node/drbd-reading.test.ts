@@ -40,3 +40,12 @@ it('shows a connection that began and ended between two readings', () => {
   end.losses = 2
   expect(read(end.peer, 200)).toMatchObject({ lossesAtConnect: 2, lossesAtFormerConnect: 1 })
 })
+
+it('shows marks for the target of a running resync, even if the model has counted no write for it', () => {
+  const { mesh, side, read } = reader()
+  const target = mesh.sides.find((one) => one !== side && one.part === 'replica') as MeshSide
+  const marked = (nowMs: number) => read(target.node, nowMs)?.volumes[0]?.outOfSyncKib
+  expect(marked(100)).toBe(0)
+  Object.assign(target, { disk: 'Inconsistent', resyncsFrom: side.node })
+  expect(marked(200)).toBe(4)
+})

@@ -165,7 +165,10 @@ function connectionOf(world: World, mesh: Mesh, side: MeshSide, end: MeshEnd, ea
   const hasOtherSource = replicationState === 'PausedSyncS' && (seen?.resyncsFrom ?? seen?.syncSource ?? side.node) !== side.node
   const pauses = [...(end.isPaused === true ? ['user'] : []), ...(isPausedByPeer || hasOtherSource ? ['peer'] : [])]
   const leftMs = replicationState === 'SyncTarget' ? Math.max(0, side.syncedAtMs - world.timeline.nowMs) : 0
-  const marks = Math.min(end.marks, MAX_MARKED_BLOCKS) + Math.min(Math.floor(leftMs / RESYNC_STEP_MS), 2 ** 20)
+  // Both ends show marks for as long as a resync has blocks to copy.
+  const isCopying = seen !== undefined && (side.resyncsFrom === end.peer || seen.resyncsFrom === side.node)
+  const counted = Math.min(end.marks, MAX_MARKED_BLOCKS) + Math.min(Math.floor(leftMs / RESYNC_STEP_MS), 2 ** 20)
+  const marks = Math.max(counted, isCopying ? 1 : 0)
   return {
     peer: nameOf(world, end.peer),
     peerNodeId: end.peer,
