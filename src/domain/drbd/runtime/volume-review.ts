@@ -181,6 +181,13 @@ export class VolumeReview {
     this.#options.volumes.change(volume, { stated })
   }
 
+  /** A saved statement counts only for a lost connection, which the first reading shows. A report may be from after the fence. */
+  savedStatements(volume: Volume, before: Membership): void {
+    const now = this.#membership()
+    const silent = before.members.filter(({ node }) => !this.#options.peers.last.has(node))
+    if (now) this.statements(volume, now, { ...before, members: silent })
+  }
+
   /** An operator accepts the local replica as it is, for the present fences. */
   approve(volume: Volume | undefined, by: string): ApprovalReply {
     const { volumes, peers, nowMs } = this.#options
