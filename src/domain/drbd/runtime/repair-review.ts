@@ -2,7 +2,7 @@
 import { type Connection, isConnectedTo, isSameData, isDisklessPeer } from '../model.ts'
 import { isCurrentReplica } from '../../../consensus/wire/storage-report.ts'
 import { SUSPICION_SETTLE_MS } from '../times.ts'
-import { type AccusationReading, accusedInFull, nextAccusations, nextKeepers, suspectPeers } from '../volume/accusations.ts'
+import { type AccusationReading, accusedInFull, nextAccusations, nextKeepers, suspectPeers, unseenTargets } from '../volume/accusations.ts'
 import { nextBitmapUuids } from '../volume/bitmap-uuids.ts'
 import { isWriting, nextMirrors } from '../volume/old-generation.ts'
 import { nextProgress } from '../volume/resync-progress.ts'
@@ -74,10 +74,12 @@ export function reviewRepair(volume: UpVolume, volumes: Volumes, facts: RepairFa
   const hasMore = saved.differing !== undefined || saved.awaitingResync !== undefined
   const givesWay = !hasMore && [...givesWayTo].some((peer) => source !== undefined || !suspects.has(peer))
   const suspicion = nextSuspicion(givesWay ? FULL : saved.suspicion, reading, (peer) => suspects.has(peer) || volume.suspects.has(peer))
+  const targets = suspicion ? unseenTargets(reading, (peer) => suspects.has(peer)) : []
   const resync = nextProgress(volume.resync, resource, nowMs)
   const stalls = nextStalls(volume.stalls, reading, resync)
   const change = {
     ...accusations,
+    accused: accusedInFull(accusations.accused, targets, nowMs),
     ...nextUnsavedMarks(saved, reading, volume.shown),
     lostMarks,
     keepers,

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest'
 import { AWAY, type End, repairReading, volumeWith, WRITER } from '../../../../test/support/repair-readings.ts'
 import type { StorageEntry } from '../../../consensus/wire/storage-report.ts'
 import type { Resource } from '../model.ts'
-import { type Accusations, accusedInFull, nextAccusations, nextKeepers } from './accusations.ts'
+import { type Accusations, accusedInFull, nextAccusations, nextKeepers, unseenTargets } from './accusations.ts'
 
 const withB1 = (b1: End, own: Parameters<typeof volumeWith>[1] = {}, a2 = WRITER) => volumeWith({ b1, a2 }, own)
 const healthy = withB1({})
@@ -238,5 +238,22 @@ describe('the suspicion that a peer keeps', () => {
 
   test('is not remembered by a diskless node', () => {
     expect(nextKeepers(keepers, repairReading('a2', volumeWith({ b1: {} }, { disk: 'Diskless' }))).keepers).toBeUndefined()
+  })
+})
+
+describe('the target of a resync that no reading showed', () => {
+  const targetsOf = (raisedOwnDisk: number, b2: End = {}, isSuspect = false, suspectPeer?: string) => {
+    const ends = { b1: { signals: { resyncedTo: 2 } }, b2, a2: { ...WRITER, signals: { raisedOwnDisk } } }
+    const reading = repairReading('a1', volumeWith(ends, { signals: { last: 3 } }), { previous: healthy, isSuspect })
+    return unseenTargets(reading, (peer) => peer === suspectPeer)
+  }
+
+  test('is accused only if its resync began after this replica became suspect', () => {
+    expect([targetsOf(1), targetsOf(3), targetsOf(0), targetsOf(0, {}, true)]).toEqual([['b1'], [], [], ['b1']])
+  })
+
+  test('is not accused if no third replica can repair it, or if it is suspect already', () => {
+    const thirds: End[] = [AWAY, WRITER, { peerDiskState: 'Diskless' }, { signals: { resyncedTo: 3 } }]
+    expect([...thirds.flatMap((b2) => targetsOf(1, b2)), ...['b1', 'b2'].flatMap((peer) => targetsOf(1, {}, false, peer))]).toEqual([])
   })
 })

@@ -78,6 +78,21 @@ export function accusedInFull(
   return added.length === 0 ? accused : new Map<string, Accusation>([...(accused ?? []), ...added])
 }
 
+/**
+ * The targets of resyncs that began after this replica became suspect. A short one has ended before any reading shows it, and the
+ * target's agent may hear of the suspicion too late. Only the order of DRBD's events counts, because an earlier target has the write.
+ * Without a third replica as the source of the repair, an accusation would leave every replica suspect.
+ * @param reading of a replica that is suspect now. Its `isSuspect` tells whether it was so at the previous review
+ */
+export function unseenTargets(reading: AccusationReading, isSuspectPeer: (peer: string) => boolean): readonly string[] {
+  const { connections } = reading.resource
+  const rises = connections.map(({ signals }) => signals?.raisedOwnDisk).filter((signal) => isNew(signal, reading))
+  const since = reading.isSuspect ? 0 : Math.min(...rises)
+  const others = connections.filter(({ peer }) => !isSuspectPeer(peer))
+  const targets = others.filter(({ signals }) => isNew(signals?.resyncedTo, reading) && signals.resyncedTo > since)
+  return others.some((one) => isConnectedUpToDate(one) && !targets.includes(one)) ? targets.map(({ peer }) => peer) : []
+}
+
 /** @returns also the survivors that this fenced replica has met without a resync, although they lack its unshared writes. */
 export function nextAccusations(
   before: Accusations,
