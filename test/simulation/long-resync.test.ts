@@ -254,8 +254,8 @@ describe.each([
   ['two', ['a1', 'b1']],
   ['three', ['a1', 'a2', 'b1']],
 ])('with %s replicas, the source of a resync stays Consistent after the loss of its writer', (_, replicas) => {
-  async function resyncingSite(seed = 1): Promise<Site> {
-    const site = await siteOf([{ home: 'b2', replicas }], { seed, hasReconnectRaces: true, paths: 2 })
+  async function resyncingSite(): Promise<Site> {
+    const site = await siteOf([{ home: 'b2', replicas }], { hasReconnectRaces: true, paths: 2 })
     await replaceDisk(site, 'a1')
     site.beginEvent()
     return site
@@ -268,9 +268,8 @@ describe.each([
     expect([countOf(site, 'drbd copy-all'), site.suspects, site.harm([])]).toMatchObject([0, [], { violations: [], down: 0 }])
   })
 
-  // Depending on the seed, the new agent learns of the fence before or after its first reading.
-  test.each([1, 2, 3, 4, 5, 6, 7, 8])('but the VM restarts although the agent of the source missed that loss (seed %i)', async (seed) => {
-    const site = await resyncingSite(seed)
+  test('but the VM restarts although the agent of the source missed that loss', async () => {
+    const site = await resyncingSite()
     site.apply({ kind: 'install', target: 'b1', backMs: 4_000 })
     await site.wait(1_000)
     site.apply({ kind: 'power-off', target: 'b2' })

@@ -341,3 +341,32 @@ describe('while commands are queued', () => {
     expect(after.filter((one) => !before.includes(one))).toHaveLength(1)
   })
 })
+
+test.each([
+  [['lost', 'fence'], 1],
+  [['fence', 'lost'], 1],
+  [['fence', 'connected'], 0],
+  [['fence', 'withdrawal', 'lost'], 0],
+] as const)('after a restart and the events %j, %i saved statement of freeze mode counts', (events, counted) => {
+  const resources = healthy.slice(0, 1)
+  const memory = remembered(['b1'], { hasPeerFreezeMode: true, connectedAtMs: undefined, lostAtMs: undefined })
+  const { storage, state, node, hear } = start({
+    resources,
+    kept: { ...NO_REPLICAS, volumes: new Map([['r0', { ...NEW_VOLUME, memory }]]) },
+  })
+  const reading = node.snapshot
+  Object.assign(node, { snapshot: { kind: 'unknown', reason: 'not read yet' } })
+  const membership = fencing(first, 'b1')
+  for (const event of events) {
+    node.nowMs += 200
+    if (event === 'withdrawal') hear([entry('r0', { hasFreezeMode: false })])
+    else if (event === 'fence') {
+      Object.assign(state, agent('a1', { durable: { membership, killedEpoch: membership.epoch }, nowMs: 0 }).state)
+      storage.onLearned(membership, first)
+    } else {
+      node.snapshot = { ...reading, resources: event === 'lost' ? resources.map(lost) : resources, readAtMs: node.nowMs }
+      node.notify(node.snapshot, undefined)
+    }
+  }
+  expect(storage.saved('r0')?.stated.size).toBe(counted)
+})

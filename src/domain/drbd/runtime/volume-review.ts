@@ -184,7 +184,8 @@ export class VolumeReview {
   /** A saved statement counts only for a lost connection, which the first reading shows. A report may be from after the fence. */
   savedStatements(volume: Volume, before: Membership): void {
     const now = this.#membership()
-    const silent = before.members.filter(({ node }) => !this.#options.peers.last.has(node))
+    const { last, all } = this.#options.peers
+    const silent = before.members.filter(({ node }) => !last.has(node) && !all.complete.has(node))
     if (now) this.statements(volume, now, { ...before, members: silent })
   }
 
