@@ -150,6 +150,8 @@ export function loseEnd(mesh: Mesh, side: MeshSide, end: MeshEnd, events: Pick<M
   // Only a writer that still has data starts a new generation.
   if (side.leftOut !== undefined && feedOf(mesh, side) !== undefined) side.leftOut = undefined
   const isOfReplica = meshSideOn(mesh, end.peer)?.part === 'replica'
+  // Seen on DRBD 9.3.3: the lost replica already has the generation that the next write confirms.
+  if (side.isPrimary && isOfReplica && side.isGenerationOpen === true && feedOf(mesh, side) !== undefined) side.leftOut = [end.peer]
   if (side.isPrimary && isOfReplica) for (const other of mesh.sides) if (other !== side && other.isPrimary) other.mayMissGeneration = true
   if (!side.isPrimary || !end.isLocked || end.isPeerOutdated) return
   const hasOther = side.ends.some((one) => one.connection === 'Connected' && looksUpToDate(meshSideOn(mesh, one.peer)))

@@ -82,6 +82,8 @@ export interface MeshSide {
   missedAtMs?: number | undefined
   /** On a diskless writer that resumed after it had lost all replicas: those of its generation that it does not write to yet. */
   leftOut?: readonly number[] | undefined
+  /** On a diskless writer that opened beside an incomplete replica: until its first write, it begins no further generation. */
+  isGenerationOpen?: boolean
   /** Its connections that `linstor node lost` has deleted. */
   lostEnds?: readonly MeshEnd[]
   /** The replicas that its last write went to. A write that hangs is sent again only to these. */
@@ -451,6 +453,8 @@ export function openMesh(mesh: Mesh, node: number): void {
   side.hasWritten = false
   side.leftOut = undefined
   side.mirrors = undefined
+  side.isGenerationOpen =
+    mesh.hasReconnectRaces === true && side.part !== 'replica' && linkedPeers(mesh, side).some(({ disk }) => disk === 'Inconsistent')
   if (side.disk === 'Consistent' && mesh.hasReconnectRaces === true) for (const end of side.ends) end.isFragile = end.isPeerIncomplete
   if (side.disk === 'Consistent') raiseWithPeers(mesh, side)
   if (side.disk === 'Diskless') side.claim = feedOf(mesh, side)?.claim
@@ -559,6 +563,7 @@ export function writeToMesh(mesh: Mesh, node: number, { passes, isLostFor, nowMs
       if (other.isPrimary && other.disk === 'Diskless' && feedOf(mesh, other)?.claim === claim) other.claim = claim
   side.isHanging = false
   side.hasWritten = true
+  side.isGenerationOpen = false
   side.newGeneration = undefined
   acknowledge(mesh, side, written, isLostFor, nowMs)
   return true
