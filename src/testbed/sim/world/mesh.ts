@@ -82,7 +82,7 @@ export interface MeshSide {
   missedAtMs?: number | undefined
   /** On a diskless writer that resumed after it had lost all replicas: those of its generation that it does not write to yet. */
   leftOut?: readonly number[] | undefined
-  /** On a diskless writer that opened beside an incomplete replica: until its first write, it begins no further generation. */
+  /** On a diskless writer: until its first write, it begins no further generation. */
   isGenerationOpen?: boolean
   /** Its connections that `linstor node lost` has deleted. */
   lostEnds?: readonly MeshEnd[]
@@ -453,8 +453,7 @@ export function openMesh(mesh: Mesh, node: number): void {
   side.hasWritten = false
   side.leftOut = undefined
   side.mirrors = undefined
-  side.isGenerationOpen =
-    mesh.hasReconnectRaces === true && side.part !== 'replica' && linkedPeers(mesh, side).some(({ disk }) => disk === 'Inconsistent')
+  side.isGenerationOpen = mesh.hasReconnectRaces === true && side.part !== 'replica'
   if (side.disk === 'Consistent' && mesh.hasReconnectRaces === true) for (const end of side.ends) end.isFragile = end.isPeerIncomplete
   if (side.disk === 'Consistent') raiseWithPeers(mesh, side)
   if (side.disk === 'Diskless') side.claim = feedOf(mesh, side)?.claim

@@ -64,8 +64,9 @@ export async function runCommand(resources: ReadonlyMap<string, Resource>, argv:
     resource.setQuorum(options.includes('--quorum=off') ? 'off' : 'majority')
     return ok
   }
-  // This kernel clears its bitmap UUID with each resync.
-  if (command === 'get-gi') return { ...ok, stdout: `${'1'.repeat(16)}:${'0'.repeat(16)}:\n` }
+  // This kernel has a bitmap UUID exactly while it has marks.
+  const bitmapUuid = (resource.state().outOfSyncWrites > 0 ? '2' : '0').repeat(16)
+  if (command === 'get-gi') return { ...ok, stdout: `${'1'.repeat(16)}:${bitmapUuid}:\n` }
   if (command === 'primary') return outcome(resource, await resource.promote(options.includes('--force')))
   if (command === 'secondary') return outcome(resource, resource.demote(options.includes('--force')))
   if (command === 'connect' || command === 'disconnect' || command === 'net-options') {
