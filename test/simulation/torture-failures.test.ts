@@ -35,9 +35,9 @@ async function cutStorage(site: Site, from: string, to: string, forMs: number): 
   await site.wait(forMs)
 }
 
-function replaceDisk(site: Site, target: 'a1' | 'b1' | 'b2', resyncMs: number): void {
+function replaceDisk(site: Site, target: 'a1' | 'b1', resyncMs: number): void {
   for (const how of ['disk-fails', 'disk-replaced'] as const) site.apply({ kind: 'storage', target, how })
-  const disk = meshSideOn(site.world.volumes[0] as Mesh, { a1: A1, b1: B1, b2: B2 }[target]) as MeshSide
+  const disk = meshSideOn(site.world.volumes[0] as Mesh, target === 'a1' ? A1 : B1) as MeshSide
   disk.syncedAtMs = site.world.timeline.nowMs + resyncMs
 }
 
@@ -340,39 +340,32 @@ test('an idle VM on a resync target stays frozen if a diskless node joins it and
   expect([meshSideOn(volume, B1)?.disk, site.writers]).toEqual(['Outdated', [undefined]])
 })
 
-/** With three replicas, a1 is fenced before the first write of a VM that has started beside a resync target. */
-async function withGapInOpenGeneration(): Promise<{ site: Site; volume: Mesh; replica: MeshSide }> {
-  const site = await siteOf({ rejoin: undefined, volumes: [{ home: 'a2', replicas: ['a1', 'b1', 'b2'] }] })
+/** One of three replicas is fenced, and returns just as the VM's node is lost. Without the API server, the VM does not restart. */
+async function replicaAfterReturn(hasWrittenFirst: boolean): Promise<{ hadGap: boolean; isComplete: boolean; copiedKib: number }> {
+  const site = await siteOf({ rejoin: undefined, fullCopyMs: 10_000, volumes: [{ home: 'a2', replicas: ['a1', 'b1', 'b2'] }] })
   const [volume] = site.world.volumes as [Mesh]
   const [writer, replica] = [A2, A1].map((node) => meshSideOn(volume, node)) as [MeshSide, MeshSide]
-  replaceDisk(site, 'b2', 100_000)
-  await site.wait(3_000)
+  openMesh(volume, A2)
+  if (hasWrittenFirst) await site.wait(1_000)
   // No simulated VM is idle.
   writer.isSuspended = true
-  openMesh(volume, A2)
   site.apply({ kind: 'power-off', target: 'a1' })
   await site.wait(3_000)
   writer.isSuspended = false
   await site.wait(40_000)
-  expect([hasGap(replica), site.writers]).toEqual([true, ['a2']])
-  return { site, volume, replica }
-}
-
-test('a slow takeover starts a new generation, although the fenced writer had written without a lost replica', async () => {
-  const { site, volume, replica } = await withGapInOpenGeneration()
-  // Without the API server, no VM restarts.
+  const hadGap = hasGap(replica)
   site.apply({ kind: 'cut', from: 'b', to: 'api', isOneWay: false })
   site.apply({ kind: 'power-off', target: 'a2' })
-  await site.wait(40_000)
   site.apply({ kind: 'power-on', target: 'a1' })
-  await site.wait(60_000)
-  expect([replica.disk, contains(replica.head, volume.acknowledged), site.harm([]).copiedKib]).toEqual(['UpToDate', true, 0])
+  await site.wait(90_000)
+  expect([replica.disk, site.suspects]).toEqual(['UpToDate', []])
+  return { hadGap, isComplete: contains(replica.head, volume.acknowledged), copiedKib: site.harm([]).copiedKib }
+}
+
+test('a replica that was lost before the first write of a VM is repaired, although that VM is gone at its return', async () => {
+  expect(await replicaAfterReturn(false)).toMatchObject({ hadGap: true, isComplete: true })
 })
 
-test('a replica that was lost before the first write of a VM is suspect if that VM still runs at its return', async () => {
-  const { site } = await withGapInOpenGeneration()
-  site.apply({ kind: 'power-on', target: 'a1' })
-  await site.wait(60_000)
-  expect(site.suspects).toContain('vm0 on a1')
-  expect(site.harm([]).violations).toEqual([])
+test('a replica that was lost after the first write of a VM needs no full copy', async () => {
+  expect(await replicaAfterReturn(true)).toEqual({ hadGap: false, isComplete: true, copiedKib: 0 })
 })

@@ -34,11 +34,11 @@ export interface GenerationFacts {
 const isBeforeThis = ({ self, fenced }: Pick<GenerationFacts, 'self' | 'fenced'>, one: Connection): boolean =>
   one.peer < self && !fenced.has(one.peer) && isConnectedUpToDate(one)
 
-/** @param hasMissedWrites a lost replica has missed writes */
+/** @param isWritten a survivor has written without a lost replica, which starts the generation too */
 export function nextNewGeneration(
   before: NewGeneration | undefined,
   facts: Omit<GenerationFacts, 'statedFreezeMode'>,
-  hasMissedWrites: boolean,
+  isWritten: boolean,
 ): NewGeneration | undefined {
   const { resource, memory, fenced, reportOf } = facts
   if (fenced.size === 0) return undefined
@@ -46,10 +46,6 @@ export function nextNewGeneration(
   if (writerEpoch > (before?.writerEpoch ?? -1)) return { writerEpoch, isDue: true }
   const hasTakenOver = (one: Connection): boolean =>
     isBeforeThis(facts, one) && reportOf(one.peer)?.some(({ isUnlocked }) => isUnlocked) === true
-  // A surviving writer starts the generation too. The fenced one may not have: DRBD starts none while the last one has had no write.
-  const hasWriter =
-    resource.role === 'Primary' || resource.connections.some(({ peer, peerRole }) => peerRole === 'Primary' && !fenced.has(peer))
-  const isWritten = hasMissedWrites && hasWriter
   return before?.isDue === true && (isWritten || resource.connections.some(hasTakenOver)) ? { ...before, isDue: false } : before
 }
 

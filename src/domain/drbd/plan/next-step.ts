@@ -25,6 +25,7 @@ import type { SurvivorView } from './survivor-view.ts'
 import { doubtAboutData, planPromotion, planSurvivor } from './survivor.ts'
 import { planConsistentSource, planPromotedSource } from './consistent-source.ts'
 import { isOnItsWay } from './return-order.ts'
+import { planGenerationCheck } from '../volume/kept-generation.ts'
 import { judgeReplica } from '../volume/verdict.ts'
 import { leavingNodes } from '../site/reports.ts'
 import { connectionView, holdOf, mayRetry, repairView, type PlanFacts, reportOn, survivorView } from './views.ts'
@@ -61,6 +62,7 @@ export function nextStep(facts: PlanFacts, snapshot: KnownDrbd, resource: Resour
     pause ??
     (copies && planCopy(view)) ??
     planOwnReads(view, saved.suspicion?.kind, saved.prefersRemote === true) ??
+    planGenerationCheck(resource, saved, facts.checkedPeers, (peer) => state.epoch.fences.has(peer as NodeId)) ??
     planBitmapUuid(resource, facts.dueBitmapUuid())
   return repair ? { ...repair, isFree: isFree(step) } : step
 }

@@ -88,6 +88,8 @@ export interface PlanFacts {
   readonly isKilled: boolean
   /** See consistent-source.ts. */
   readonly promotedTargets?: readonly string[]
+  /** See kept-generation.ts. */
+  readonly checkedPeers?: ReadonlySet<string>
   /** See new-generation.ts. */
   readonly isNewGenerationDue: boolean
   /** See `HoldFacts`. */

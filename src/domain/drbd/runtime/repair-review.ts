@@ -95,6 +95,7 @@ export function reviewRepair(volume: UpVolume, volumes: Volumes, facts: RepairFa
     ),
   } satisfies Partial<SavedVolume>
   volumes.change(volume, change, !isSameData(repairAsJson(saved), repairAsJson({ ...saved, ...change })))
+  for (const peer of volume.checkedPeers) if (!change.awaitingResync?.has(peer)) volume.checkedPeers.delete(peer)
   const isInDoubt = suspects.size > 0 || [suspicion, change.differing, change.awaitingResync].some((one) => one !== undefined)
   volume.bitmapUuids = nextBitmapUuids(volume.bitmapUuids, {
     ...reading,

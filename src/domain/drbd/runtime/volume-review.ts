@@ -122,8 +122,8 @@ export class VolumeReview {
     volumes.change(volume, { memory }, !isSameMemory(before, memory))
     const reportOf = (peer: string) => now && peers.on(name, peer as NodeId, now, nowMs)
     const lost = { resource, self: this.#self, memory: before, fenced: state.epoch.fences }
-    const hasMissed = saved.awaitingResync !== undefined
-    volume.newGeneration = nextNewGeneration(volume.newGeneration, { ...lost, reportOf: (peer) => reportOf(peer)?.ends }, hasMissed)
+    const isWritten = saved.awaitingResync !== undefined
+    volume.newGeneration = nextNewGeneration(volume.newGeneration, { ...lost, reportOf: (peer) => reportOf(peer)?.ends }, isWritten)
     const mayWrite = (peer: string): boolean =>
       isUnfenced(peer) && (reportOf(peer)?.ends.some(({ isFrozen, isPeerUpToDate }) => !isFrozen || isPeerUpToDate) ?? true)
     volumes.change(volume, afterLostWrites(volume.saved, resource, mayWrite))
@@ -285,6 +285,7 @@ export class VolumeReview {
       ordered: volume.ordered,
       hasConnected: (peer) => volume.hasConnected(peer),
       promotedTargets: volume.promotedTargets,
+      checkedPeers: volume.checkedPeers,
       isNewGenerationDue: volume.newGeneration?.isDue === true,
       isKilled: volume.needsDemotion,
       hasFirewall: hasFirewall(host.facts()),

@@ -6,6 +6,7 @@
  *   a replica   DRBD marked a write for the peer, although both were connected and UpToDate          marks
  *   a replica   DRBD sends no writes to the peer, which is connected and Outdated or Consistent      marks
  *   a replica   the peer missed writes while away or Outdated, and is UpToDate without a resync      a full copy
+ *   a replica   the fenced peer missed writes of its own generation (kept-generation.ts)             a full copy
  *   a replica   a reboot erased its marks of a lost writer's last writes (unsaved-marks.ts)          a full copy
  *   a replica   a diskless node accuses the peer; that node may give up the volume at any time       a full copy
  *   a replica   DRBD resynced the peer from this replica, which is suspect                           a full copy
