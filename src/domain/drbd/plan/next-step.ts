@@ -62,7 +62,10 @@ export function nextStep(facts: PlanFacts, snapshot: KnownDrbd, resource: Resour
     pause ??
     (copies && planCopy(view)) ??
     planOwnReads(view, saved.suspicion?.kind, saved.prefersRemote === true) ??
-    planGenerationCheck(resource, saved, facts.checkedPeers, (peer) => state.epoch.fences.has(peer as NodeId)) ??
+    // The takeover may still start a generation.
+    (isFree(step)
+      ? planGenerationCheck(resource, saved, facts.checkedPeers, (peer) => state.epoch.fences.has(peer as NodeId))
+      : undefined) ??
     planBitmapUuid(resource, facts.dueBitmapUuid())
   return repair ? { ...repair, isFree: isFree(step) } : step
 }

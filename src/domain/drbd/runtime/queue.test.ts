@@ -14,6 +14,7 @@ test('the unlock for a running diskless VM ranks before that for a lost VM', () 
     return { name: `${kind} for ${name}`, rank: rankOf({ state, reports }, resource, { kind }, 0) }
   }
   const volumes = [
+    volume('local VM', 'Primary', 'Secondary', 'get-gi'),
     volume('no VM', 'Secondary', 'Secondary'),
     volume('lost VM', 'Secondary', 'Secondary'),
     volume('diskless VM', 'Secondary', 'Primary'),
@@ -27,5 +28,6 @@ test('the unlock for a running diskless VM ranks before that for a lost VM', () 
     'unlock for diskless VM',
     'unlock for lost VM',
     'unlock for no VM',
+    'get-gi for local VM',
   ])
 })

@@ -3,7 +3,7 @@
  *
  * A diskless writer starts no generation until a write has confirmed its last one. A replica that is lost before that write returns
  * without a resync. With two replicas, the other one sees that (accusations.ts). With three, a resync from the third looks the same. So
- * the agent asks DRBD once, while the replica is away: it has a bitmap UUID for a peer only if it is in a newer generation.
+ * the agent asks DRBD once, while the replica is away. Without a bitmap UUID for it, no generation has started since.
  */
 import type { NextStep } from '../commands.ts'
 import { hasDisk, isDisklessPeer, type Resource } from '../model.ts'
