@@ -12,6 +12,7 @@ export class Faults {
   readonly #site: Site
   /** How many faults hold each link or node down. */
   readonly #holds = new Map<string, number>()
+  readonly #boots = new Map<string, Promise<void>>()
 
   constructor(site: Site) {
     this.#site = site
@@ -83,12 +84,14 @@ export class Faults {
 
   async #switchOff(name: NodeName, how: 'powerOff' | 'shutDown', forMs: number): Promise<boolean> {
     const [node, { cluster }] = [this.#node(name), this.#site]
-    const wasOn = node.isPowered()
     this.#hold(name, 1)
+    // A boot that is interrupted would look like a kernel that cannot start.
+    await this.#boots.get(name)
+    const wasOn = node.isPowered()
     await node[wasOn ? how : 'powerOff']()
     cluster.hostChanged(name)
     await this.#wait(forMs)
-    if (!this.#hold(name, -1)) await node.powerOn()
+    if (!this.#hold(name, -1)) await this.#boots.set(name, node.powerOn()).get(name)
     cluster.hostChanged(name)
     return wasOn
   }
