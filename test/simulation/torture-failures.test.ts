@@ -369,3 +369,16 @@ test('a replica that was lost before the first write of a VM is repaired, althou
 test('a replica that was lost after the first write of a VM needs no full copy', async () => {
   expect(await replicaAfterReturn(true)).toEqual({ hadGap: false, isComplete: true, copiedKib: 0 })
 })
+
+test('a replica that was lost before the first write of a VM is checked while the takeover still waits', async () => {
+  const site = new Site({
+    nodesOfRooms: [2, 2],
+    hasReconnectRaces: true,
+    isFreezeMode: false,
+    volumes: [{ home: 'a2', replicas: ['a1', 'b1', 'b2'] }],
+  })
+  site.apply({ kind: 'power-off', target: 'a1' })
+  await site.waitUntil(() => site.members[A1]?.standing === 'fenced', 60_000)
+  await site.wait(2_000)
+  expect([site.writers, site.world.counts.get('drbd get-gi')]).toEqual([['a2'], 2])
+})

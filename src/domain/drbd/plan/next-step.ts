@@ -62,10 +62,8 @@ export function nextStep(facts: PlanFacts, snapshot: KnownDrbd, resource: Resour
     pause ??
     (copies && planCopy(view)) ??
     planOwnReads(view, saved.suspicion?.kind, saved.prefersRemote === true) ??
-    // The takeover may still start a generation.
-    (isFree(step)
-      ? planGenerationCheck(resource, saved, facts.checkedPeers, (peer) => state.epoch.fences.has(peer as NodeId))
-      : undefined) ??
+    // Without freeze mode, the VM writes while the takeover still waits.
+    planGenerationCheck(resource, saved, facts.checkedPeers, (peer) => state.epoch.fences.has(peer as NodeId)) ??
     planBitmapUuid(resource, facts.dueBitmapUuid())
   return repair ? { ...repair, isFree: isFree(step) } : step
 }
