@@ -377,6 +377,8 @@ test('a replica that was lost before the first write of a VM is checked while th
     isFreezeMode: false,
     volumes: [{ home: 'a2', replicas: ['a1', 'b1', 'b2'] }],
   })
+  await site.wait(10_000)
+  openMesh(site.world.volumes[0] as Mesh, A2)
   site.apply({ kind: 'power-off', target: 'a1' })
   await site.waitUntil(() => site.members[A1]?.standing === 'fenced', 60_000)
   await site.wait(2_000)

@@ -445,7 +445,7 @@ export function raiseWithPeers(mesh: Mesh, side: MeshSide, passes = (_a: number,
     if (peer.disk === 'Consistent' && peer.claim === side.claim && passes(side.node, peer.node)) raiseWithPeers(mesh, peer, passes)
 }
 
-export function openMesh(mesh: Mesh, node: number): void {
+export function openMesh(mesh: Mesh, node: number, isGenerationConfirmed = false): void {
   const side = meshSideOn(mesh, node)
   if (!side) return
   mesh.changes += 1
@@ -453,7 +453,7 @@ export function openMesh(mesh: Mesh, node: number): void {
   side.hasWritten = false
   side.leftOut = undefined
   side.mirrors = undefined
-  side.isGenerationOpen = mesh.hasReconnectRaces === true && side.part !== 'replica'
+  side.isGenerationOpen = !isGenerationConfirmed && mesh.hasReconnectRaces === true && side.part !== 'replica'
   if (side.disk === 'Consistent' && mesh.hasReconnectRaces === true) for (const end of side.ends) end.isFragile = end.isPeerIncomplete
   if (side.disk === 'Consistent') raiseWithPeers(mesh, side)
   if (side.disk === 'Diskless') side.claim = feedOf(mesh, side)?.claim
