@@ -63,6 +63,14 @@ describe('a replica becomes suspect', () => {
     expect(after(frozen, undefined, { fullCopyBegan: 1, last: 1 })).toBeUndefined()
   })
 
+  test('in full if its new disk had no source until the resync began, whatever the writer reports', () => {
+    const signals = { fullCopyBegan: 1, diskReplaced: 2, last: 2 }
+    const resource = volumeWith({ a1: { replicationState: 'SyncTarget' }, a2: WRITER }, { disk: 'Inconsistent', signals })
+    const after = (a1: End) =>
+      next(undefined, resource, { said: clean, previous: volumeWith({ a1, a2: WRITER }, { disk: 'Inconsistent' }) })
+    expect([AWAY, {}, { replicationState: 'WFBitMapT' }].map(after)).toEqual(['full', undefined, undefined])
+  })
+
   test('if it is Outdated although it reaches the writer, and no resync begins', () => {
     const outdated = (a1: End, a2: End) => next(undefined, volumeWith({ a1, a2 }, { disk: 'Outdated' }))
     expect([outdated({}, WRITER), outdated({ replicationState: 'WFBitMapT' }, WRITER), outdated(AWAY, WRITER)]).toEqual([
