@@ -209,8 +209,8 @@ describe('the diskless writer', () => {
     expect([reads(frozen, { ...isOff, reportOf }), reads(frozen, late)]).toEqual([command, command ? undefined : 'reads-off'])
   })
 
-  test('does not need the suspect for an Outdated replica while it is suspended for lack of data', () => {
-    const frozen = writer(AWAY, true)
+  test.each([true, false])('does not need the suspect for an Outdated replica while it lacks data (frozen: %s)', (isFrozen) => {
+    const frozen = writer(AWAY, isFrozen)
     const reportOf = (peer: string) => (peer === 'a1' ? [storageEntry('a2', { isOwnUpToDate: false, repair: {} })] : undefined)
     expect(reads({ ...frozen, suspended: { ...frozen.suspended, noData: true } }, { ...isOff, reportOf })).toBeUndefined()
   })

@@ -211,8 +211,9 @@ export function planReads(view: RepairView, isAboutToThaw: boolean): Run | undef
   // A command that meets LINSTOR's removal of the resource can hang.
   if (resource.role !== 'Primary' && resource.connections.some(({ isBeingSetUp }) => isBeingSetUp)) return undefined
   const mayStop = mayStopReading(view)
-  const mayStayOff =
-    (resource.suspended.fencing || resource.mayBeFrozen === true || resource.role !== 'Primary') && !isAboutToThaw && expectsReadable(view)
+  // DRBD ends the freeze for a replica that it has outdated. The writer then waits only as long as it reads no other.
+  const isSuspended = resource.suspended.fencing || resource.suspended.noData || resource.mayBeFrozen === true
+  const mayStayOff = (isSuspended || resource.role !== 'Primary') && !isAboutToThaw && expectsReadable(view)
   for (const connection of resource.connections) {
     const { peer, peerNodeId } = connection
     const target = { resource: resource.name, peer, peerNodeId }
