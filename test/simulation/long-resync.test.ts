@@ -176,7 +176,7 @@ describe('with three replicas, a VM on a resync target', () => {
 
 test('a disk that is replaced while its VM is frozen is copied again, because DRBD skips the pending write', async () => {
   const site = await siteOf([{ home: 'a2', replicas: ['a1', 'b1', 'b2'] }], { paths: 2, hasReconnectRaces: true, fullCopyMs: 40_000 })
-  site.apply({ kind: 'cut', from: 'a2', to: 'b2', isOneWay: false, path: STORAGE_PATH })
+  for (const to of ['a', 'b1']) site.apply({ kind: 'cut', from: 'b2', to, isOneWay: false, path: STORAGE_PATH })
   await site.wait(3_000)
   for (const how of ['disk-fails', 'disk-replaced'] as const) site.apply({ kind: 'storage', target: 'b1', how })
   const incomplete = () =>

@@ -173,10 +173,7 @@ test('a replica is repaired if a writer with a disk passes it over after a third
     cutStorage(site, from, [to])
     await site.wait(forMs)
   }
-  await cut('a1', 'b1', 2_500)
-  // DRBD tells the writer through b2 that a1 is Outdated. The model does not.
-  Object.assign(endTo(b1, a1.node) ?? {}, { isPeerOutdated: true })
-  await site.wait(2_000)
+  await cut('a1', 'b1', 4_500)
   await cut('b1', 'b2', 12_000)
   await cut('a1', 'b2', 2_500)
   site.apply({ kind: 'heal', between: ['b1', 'b2'] })
@@ -190,7 +187,7 @@ test('a replica is repaired if a writer with a disk passes it over after a third
 test('each of two suspect replicas costs one full copy, although DRBD prefers the other as its source', async () => {
   const site = await siteOf({ seed: 4, volumes: [{ home: 'b2', replicas: ['a1', 'a2', 'b1'] }] })
   for (const target of ['a1', 'a2']) site.apply({ kind: 'storage', how: 'skip', target })
-  await site.wait(1_500)
+  for (let step = 0; step < 40 && site.suspects.length < 2; step++) await site.wait(250)
   expect([site.world.volumes.map(risesOf), site.suspects.length]).toEqual([[2], 2])
   for (const target of ['a1', 'a2']) site.apply({ kind: 'install', target, backMs: 500 })
   await site.wait(300_000)
@@ -249,6 +246,8 @@ test('the marks that a resync leaves for a third replica cause no alarm and no c
 test('a frozen writer does not read a replica that DRBD has outdated meanwhile, until that is repaired', async () => {
   const site = await siteOf()
   cutStorage(site, 'b2', ['b1'])
+  // As if the replicas had met first. Otherwise DRBD ends the freeze.
+  site.apply({ kind: 'storage', how: 'skip', target: 'b1' })
   await site.wait(4_000)
   const outdated = site.world.volumes.flatMap((volume) => meshSideOn(volume, indexOf(site, 'b1')) ?? [])
   expect(new Set(outdated.map(({ disk }) => disk))).toEqual(new Set(['Outdated']))

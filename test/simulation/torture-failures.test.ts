@@ -70,6 +70,22 @@ test.each([
   expect(lost.length).toBe(isSuspended ? 6 : 0)
 })
 
+test.each([
+  ['a cut from its writer', { kind: 'cut', from: 'a2', to: 'a1', isOneWay: false, path: 1 }, 4_000],
+  ['a power loss', { kind: 'power-off', target: 'a1' }, 40_000],
+] as const)('the only sound replica misses no write after %s, because the VM waits for it', async (_, fault, forMs) => {
+  const site = await withSuspectsOnB1()
+  await site.wait(60_000)
+  site.apply(fault)
+  await site.wait(forMs)
+  const down = site.harm([]).down
+  for (const repair of [{ kind: 'heal' }, { kind: 'power-on', target: 'a1' }] as const) site.apply(repair)
+  await site.wait(60_000)
+  const damaged = site.world.volumes.filter((volume) => hasGap(meshSideOn(volume, A1) as MeshSide)).map(({ name }) => name)
+  expect([damaged, site.suspects.filter((one) => one.endsWith('a1'))]).toEqual([[], []])
+  expect([down, site.harm([])]).toMatchObject([6, { down: 0, violations: [] }])
+})
+
 test('a VM reads a suspect replica just after an adjust', async () => {
   const site = await withSuspectsOnB1()
   const before = staleReaders(site)
@@ -81,7 +97,11 @@ test('a VM reads a suspect replica just after an adjust', async () => {
 
 test('a VM reads old data while every replica is suspect', async () => {
   const site = await withSuspectsOnB1()
-  await cutStorage(site, 'a2', 'a1', 3_000)
+  await cutStorage(site, 'a2', 'a1', 750)
+  // The writer reads the suspect again when it loses the other replica.
+  site.apply({ kind: 'storage', target: 'a2', how: 'adjust' })
+  site.apply({ kind: 'stop', target: 'a2', forMs: 1_500 })
+  await site.wait(3_000)
   site.apply({ kind: 'heal' })
   await site.wait(30_000)
   const suspects = staleReaders(site).flatMap((name) => [`${name} on a1`, `${name} on b1`])
@@ -160,7 +180,7 @@ test("that write is lost if the VM's agent is down", async () => {
 
 test('a VM without any replica does not recover if a snapshot ends meanwhile', async () => {
   const site = await siteOf()
-  await cutStorage(site, 'a2', 'b1', 3_000)
+  await cutStorage(site, 'a', 'b1', 3_000)
   await cutStorage(site, 'a2', 'a1', 3_000)
   site.apply({ kind: 'storage', target: 'a2', how: 'snapshot', vm: 0, forMs: 1_000 })
   await site.wait(2_000)
@@ -341,12 +361,14 @@ test('an idle VM on a resync target stays frozen if a diskless node joins it and
 })
 
 /** One of three replicas is fenced, and returns just as the VM's node is lost. Without the API server, the VM does not restart. */
-async function replicaAfterReturn(hasWrittenFirst: boolean): Promise<{ hadGap: boolean; isComplete: boolean; copiedKib: number }> {
-  const site = await siteOf({ rejoin: undefined, fullCopyMs: 10_000, volumes: [{ home: 'a2', replicas: ['a1', 'b1', 'b2'] }] })
+async function replicaAfterReturn(hasWrittenFirst: boolean, isJustAdjusted = true) {
+  const volumes = [{ home: 'a2', replicas: ['a1', 'b1', 'b2'] }]
+  const site = await siteOf({ rejoin: undefined, fullCopyMs: 10_000, volumes })
   const [volume] = site.world.volumes as [Mesh]
   const [writer, replica] = [A2, A1].map((node) => meshSideOn(volume, node)) as [MeshSide, MeshSide]
   openMesh(volume, A2)
   if (hasWrittenFirst) await site.wait(1_000)
+  if (isJustAdjusted) writer.failsWithoutQuorum = false
   // No simulated VM is idle.
   writer.isSuspended = true
   site.apply({ kind: 'power-off', target: 'a1' })
@@ -366,8 +388,11 @@ test('a replica that was lost before the first write of a VM is repaired, althou
   expect(await replicaAfterReturn(false)).toMatchObject({ hadGap: true, isComplete: true })
 })
 
-test('a replica that was lost after the first write of a VM needs no full copy', async () => {
-  expect(await replicaAfterReturn(true)).toEqual({ hadGap: false, isComplete: true, copiedKib: 0 })
+test.each([
+  ['after the first write of a VM', true, true],
+  ['before that write once its agent has set on-no-quorum', false, false],
+])('a replica that was lost %s needs no full copy', async (_, hasWrittenFirst, isJustAdjusted) => {
+  expect(await replicaAfterReturn(hasWrittenFirst, isJustAdjusted)).toEqual({ hadGap: false, isComplete: true, copiedKib: 0 })
 })
 
 test('a replica that was lost before the first write of a VM is checked while the takeover still waits', async () => {

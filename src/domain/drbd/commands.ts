@@ -15,6 +15,7 @@ interface ToPeer {
  * - `unlock` / `relock`: set fencing to `dont-care` / `resource-and-stonith` on one connection.
  * - `resume-io`: thaws the whole resource. On a device that is not suspended it starts a new data generation, which can lose writes.
  * - `quorum-off` / `quorum-back`: turn DRBD's quorum off, and restore it.
+ * - `quorum-policy`: sets `on-no-quorum` to `io-error`. While quorum is off, that only makes a diskless writer start every data generation.
  * - `secondary-force`: demotes. It acknowledges the writes that are in flight, so the workloads must be paused first. Later writes fail.
  * - `copy-marked` / `copy-all`: overwrites the peer's marked blocks, or all of them, with those of this replica.
  * - `pause-resync` / `resume-resync`: whether this replica and that peer may resync each other. Writes are not affected.
@@ -25,7 +26,7 @@ interface ToPeer {
 export type DrbdCommand =
   | ({ readonly kind: 'disconnect-force' } & ToPeer)
   | ({ readonly kind: 'disconnect' } & ToPeer)
-  | { readonly kind: 'take' | 'release'; readonly resource: string }
+  | { readonly kind: 'take' | 'release' | 'quorum-policy'; readonly resource: string }
   | { readonly kind: 'prefer-remote' | 'prefer-local'; readonly resource: string; readonly minors: readonly number[] }
   | { readonly kind: 'new-generation'; readonly resource: string; readonly minors: readonly number[] }
   | ({ readonly kind: 'unlock' } & ToPeer)
@@ -83,6 +84,8 @@ export function commandLine(command: DrbdCommand): readonly string[] {
       return ['resource-options', command.resource, '--quorum=off']
     case 'quorum-back':
       return ['resource-options', command.resource, `--quorum=${command.former}`]
+    case 'quorum-policy':
+      return ['resource-options', command.resource, '--on-no-quorum=io-error']
     case 'secondary-force':
     default:
       return ['secondary', '--force', command.resource]

@@ -106,6 +106,7 @@ const NEEDS_OPTIONS: ReadonlySet<DrbdCommand['kind']> = new Set([
   'relock',
   'quorum-off',
   'quorum-back',
+  'quorum-policy',
   'reads-off',
   'reads-on',
   'prefer-remote',

@@ -34,6 +34,8 @@ export interface ShownResource {
   readonly onSuspendedPrimaryOutdated: string | undefined
   /** `off`, `majority`, `all` or a number. */
   readonly quorum: string | undefined
+  /** `suspend-io` or `io-error`. It matters even with quorum off (../volume/kept-generation.ts). */
+  readonly onNoQuorum?: string | undefined
   /** `read-balancing` is `prefer-remote` for each local disk. Absent without a disk. */
   readonly prefersRemote?: boolean
   readonly connections: readonly ShownConnection[]
@@ -49,6 +51,7 @@ export function parseShow(text: string): readonly ShownResource[] {
       name: json.text('resource'),
       onSuspendedPrimaryOutdated: options && optionalText(options, 'on-suspended-primary-outdated'),
       quorum: options && optionalText(options, 'quorum'),
+      onNoQuorum: options && optionalText(options, 'on-no-quorum'),
       ...readBalancing(json.has('_this_host') ? json.object('_this_host').objects('volumes') : []),
       connections: connections.toSorted((a, b) => a.peerNodeId - b.peerNodeId),
     }

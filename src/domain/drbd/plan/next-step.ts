@@ -25,7 +25,7 @@ import type { SurvivorView } from './survivor-view.ts'
 import { doubtAboutData, planPromotion, planSurvivor } from './survivor.ts'
 import { planConsistentSource, planPromotedSource } from './consistent-source.ts'
 import { isOnItsWay } from './return-order.ts'
-import { planGenerationCheck } from '../volume/kept-generation.ts'
+import { planGenerationCheck, planQuorumPolicy } from '../volume/kept-generation.ts'
 import { judgeReplica } from '../volume/verdict.ts'
 import { leavingNodes } from '../site/reports.ts'
 import { connectionView, holdOf, mayRetry, repairView, type PlanFacts, reportOn, survivorView } from './views.ts'
@@ -51,6 +51,7 @@ export function nextStep(facts: PlanFacts, snapshot: KnownDrbd, resource: Resour
   // Only the cut of a fenced peer and a demotion are more urgent.
   if (step.kind === 'run' && (!first || step.command.kind === 'disconnect-force' || step.command.kind === 'secondary-force')) return step
   const mayConnect = (connection: Connection): boolean => mayRetry(facts, membership, resource, connection)
+  const generation = { resource, shown: view.shown, saved }
   const repair =
     first ??
     planHold(resource, holdOf(facts, membership, resource), { memory: saved.memory, hasFirewall, firstReadAtMs, nowMs }) ??
@@ -63,7 +64,8 @@ export function nextStep(facts: PlanFacts, snapshot: KnownDrbd, resource: Resour
     (copies && planCopy(view)) ??
     planOwnReads(view, saved.suspicion?.kind, saved.prefersRemote === true) ??
     // Without freeze mode, the VM writes while the takeover still waits.
-    planGenerationCheck(resource, saved, facts.checkedPeers, (peer) => state.epoch.fences.has(peer as NodeId)) ??
+    planGenerationCheck(generation, facts.checkedPeers, (peer) => state.epoch.fences.has(peer as NodeId)) ??
+    (isFenced || state.brakes.isDryRun ? undefined : planQuorumPolicy(generation)) ??
     planBitmapUuid(resource, facts.dueBitmapUuid())
   return repair ? { ...repair, isFree: isFree(step) } : step
 }

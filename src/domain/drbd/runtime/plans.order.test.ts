@@ -98,6 +98,19 @@ test('an urgent command waits for no other, even if it was queued before it beca
   expect(started).toHaveLength(names.length)
 })
 
+test('a queued get-gi does not delay a thaw that has become due', async () => {
+  const ranks = { 'resume-io': 0, 'get-gi': 2 }
+  const { volumes, due, started, review, finish } = await takeover({ rankOf: (_, { kind }) => [ranks[kind] ?? 1] })
+  // Its waiting command is planned again only if the volume has no step.
+  volumes.named(last).step = undefined
+  for (const kind of ['get-gi', 'resume-io']) {
+    due.set(last, [kind])
+    await review()
+  }
+  await finish('r0', 1)
+  expect(started.slice(BATCH_SIZE)).toEqual([`resume-io ${last}`])
+})
+
 test('a hung command gives up its place, and its volume gets no second command', async () => {
   const { started, clock, review } = await takeover()
   clock.atMs = HUNG_AFTER_MS

@@ -14,6 +14,7 @@ import {
 import type { ShownResource } from '../../../domain/drbd/adapter/show.ts'
 import {
   allowsTwoPrimaries,
+  awaitsOutdatedReplica,
   awaitsConfirmation,
   endTo,
   feedOf,
@@ -129,7 +130,7 @@ function resourceOf(world: World, mesh: Mesh, side: MeshSide, earlier: Earlier |
     role: side.isPrimary ? 'Primary' : 'Secondary',
     suspended: {
       user: side.isSuspended,
-      noData: side.isFrozen && feedOf(mesh, side) === undefined,
+      noData: (side.isFrozen && feedOf(mesh, side) === undefined) || awaitsOutdatedReplica(mesh, side),
       fencing: side.isFrozen,
       quorum: side.isPrimary && !isQuorate,
     },
@@ -203,6 +204,8 @@ const shownOf = (world: World, mesh: Mesh, side: MeshSide): ShownResource => ({
   name: mesh.name,
   onSuspendedPrimaryOutdated: 'disconnect',
   quorum: side.hasQuorumOption ? 'majority' : 'off',
+  // The option matters only in the model that has the fault.
+  ...(mesh.hasReconnectRaces === true && { onNoQuorum: side.failsWithoutQuorum === true ? 'io-error' : 'suspend-io' }),
   ...(side.disk !== 'Diskless' && { prefersRemote: side.prefersRemote === true }),
   connections: side.ends.map(({ peer, isLocked, isUnread }) => ({
     peer: nameOf(world, peer),

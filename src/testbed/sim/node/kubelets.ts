@@ -126,8 +126,7 @@ function startCopy(world: World, { vm, disks }: SimVm, index: number): void {
   if (!disks.every((disk) => mayOpenMesh(disk, index))) return
   world.strike('starting', node)
   if (!node.isPowered || !node.hasBooted) return
-  // The VMs with which a schedule begins have been running for some time.
-  for (const disk of disks) openMesh(disk, index, world.timeline.nowMs === 0)
+  for (const disk of disks) openMesh(disk, index)
   const copy = newCopy(vm, index, node.guard === 'pause' ? 'paused' : 'running', world.timeline.nowMs)
   world.copies.push(copy)
   world.count('starts')

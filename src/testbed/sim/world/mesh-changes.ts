@@ -91,6 +91,9 @@ export function runMeshCommand(mesh: Mesh, side: MeshSide, command: DrbdCommand,
     case 'quorum-back':
       side.hasQuorumOption = command.kind === 'quorum-back'
       return true
+    case 'quorum-policy':
+      side.failsWithoutQuorum = true
+      return true
     case 'take':
       if (!mayOpenMesh(mesh, side.node)) return false
       openMesh(mesh, side.node)
@@ -200,7 +203,7 @@ function setAsConfigured(mesh: Mesh, side: MeshSide): void {
     end.isUnread = false
   }
   side.hasQuorumOption = mesh.hasQuorum
-  side.prefersRemote = false
+  side.prefersRemote = side.failsWithoutQuorum = false
 }
 
 /** `drbdadm adjust`, which LINSTOR may run at any time. It restores the configured connections and options. */

@@ -144,6 +144,7 @@ export function loseEnd(mesh: Mesh, side: MeshSide, end: MeshEnd, events: Pick<M
   end.signals = { ...end.signals, returnedInTime: undefined }
   signal(mesh, side, end.isPeerPrimary || meshSideOn(mesh, end.peer)?.part === 'replica' ? 'disturbed' : 'last')
   if (end.isPeerPrimary) loseWriter(mesh, side, meshSideOn(mesh, end.peer))
+  side.hasJustLostWriter ||= end.isPeerPrimary
   const marksLate = mesh.hasReconnectRaces === true && end.isPeerPrimary && meshSideOn(mesh, end.peer)?.part !== 'replica'
   for (const one of side.ends) one.hasUnsavedMarks = marksLate && one.connection !== 'Connected' && one.marks > 0
   if (side.resyncsFrom === end.peer) side.resyncsFrom = undefined
@@ -151,7 +152,8 @@ export function loseEnd(mesh: Mesh, side: MeshSide, end: MeshEnd, events: Pick<M
   if (side.leftOut !== undefined && feedOf(mesh, side) !== undefined) side.leftOut = undefined
   const isOfReplica = meshSideOn(mesh, end.peer)?.part === 'replica'
   // Seen on DRBD 9.3.3: the lost replica already has the generation that the next write confirms.
-  if (side.isPrimary && isOfReplica && side.isGenerationOpen === true && feedOf(mesh, side) !== undefined) side.leftOut = [end.peer]
+  const keepsGeneration = side.isGenerationOpen === true && side.failsWithoutQuorum !== true
+  if (side.isPrimary && isOfReplica && keepsGeneration && feedOf(mesh, side) !== undefined) side.leftOut = [end.peer]
   if (side.isPrimary && isOfReplica) for (const other of mesh.sides) if (other !== side && other.isPrimary) other.mayMissGeneration = true
   if (!side.isPrimary || !end.isLocked || end.isPeerOutdated) return
   const hasOther = side.ends.some((one) => one.connection === 'Connected' && looksUpToDate(meshSideOn(mesh, one.peer)))
@@ -227,7 +229,7 @@ function meet(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): void {
   for (const side of [a, b]) mistakeNewDisk(mesh, side, side === a ? b : a, events)
   if (!atA.isPeerOutdated) meetAsWriter(mesh, a, b)
   if (!atB.isPeerOutdated) meetAsWriter(mesh, b, a)
-  for (const side of [a, b]) side.isLeftOutdated &&= false
+  for (const side of [a, b]) side.isLeftOutdated = side.hasJustLostWriter = false
   for (const side of [a, b]) saveMarks(side)
   if (isOfDisks) for (const side of [a, b]) reconcile(mesh, side, side === a ? b : a, events)
   for (const side of [a, b]) takeOldSource(mesh, side, side === a ? b : a, events)
@@ -370,8 +372,10 @@ function raise(mesh: Mesh, writer: MeshSide, replica: MeshSide, events: MeshEven
   const end = endTo(replica, writer.node)
   if (end) signalOn(mesh, replica, end, 'raisedOwnDisk')
   announceRise(mesh, replica, writer)
+  // A writer that has lost its last readable replica stays suspended until it knows.
+  const isRead = ({ node }: MeshSide): boolean => endTo(writer, node)?.isUnread !== true || writer.hasNoReads === true
   replica.missesNextWrite ||=
-    writer.isFrozen && mesh.sides.some((one) => one !== replica && one.disk === 'UpToDate') && events.isWriteMissed()
+    writer.isFrozen && mesh.sides.some((one) => one !== replica && one.disk === 'UpToDate' && isRead(one)) && events.isWriteMissed()
 }
 
 /** Seen on DRBD 9.3.3: whatever makes a disk UpToDate without a resync, its connected peers get an event that names only the disk. */
@@ -532,6 +536,22 @@ function isNewestOfAll(mesh: Mesh, side: MeshSide): boolean {
   )
 }
 
+/**
+ * Seen on DRBD 9.3.3: a replica that loses only the writer tells it through another node that it is Outdated (`far-away`), which ends the
+ * freeze. One that is outdated in a later handshake does not.
+ */
+function outdate(mesh: Mesh, side: MeshSide): void {
+  side.disk = 'Outdated'
+  if (mesh.hasReconnectRaces !== true || side.hasJustLostWriter !== true) return
+  for (const writer of linkedPeers(mesh, side).flatMap((peer) => linkedPeers(mesh, peer))) {
+    const end = writer.isPrimary && !linkedPeers(mesh, side).includes(writer) ? endTo(writer, side.node) : undefined
+    if (!end) continue
+    end.isPeerOutdated = true
+    if (writer.newGeneration === 'due' && absentReplicas(mesh, writer).every(({ isPeerOutdated }) => isPeerOutdated))
+      writer.newGeneration = undefined
+  }
+}
+
 function reviewDisk(mesh: Mesh, side: MeshSide, events: MeshEvents): void {
   const before = side.disk
   if (side.isTakenForNewest === true && side.missesNextWrite !== true && before === 'UpToDate') overwriteOthers(mesh, side)
@@ -622,7 +642,7 @@ function changeDisk(mesh: Mesh, side: MeshSide, events: MeshEvents): void {
   if (side.isLeftOutdated === true) return
   const isWeak = isOutOfReach(mesh, side)
   if ((side.disk === 'Consistent' || side.disk === 'Outdated') && !isWeak && isNewestOfAll(mesh, side)) side.disk = 'UpToDate'
-  if ((side.disk === 'UpToDate' || side.disk === 'Consistent') && isWeak) side.disk = 'Outdated'
+  if ((side.disk === 'UpToDate' || side.disk === 'Consistent') && isWeak) outdate(mesh, side)
   else if (side.disk === 'Outdated' && !isWeak) {
     const good = linkedPeers(mesh, side).find(({ disk }) => disk === 'UpToDate')
     if (!good) return

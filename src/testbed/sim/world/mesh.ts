@@ -82,7 +82,7 @@ export interface MeshSide {
   missedAtMs?: number | undefined
   /** On a diskless writer that resumed after it had lost all replicas: those of its generation that it does not write to yet. */
   leftOut?: readonly number[] | undefined
-  /** On a diskless writer: until its first write, it begins no further generation. */
+  /** On a diskless writer: until its first write, it begins no further generation, unless `failsWithoutQuorum`. */
   isGenerationOpen?: boolean
   /** Its connections that `linstor node lost` has deleted. */
   lostEnds?: readonly MeshEnd[]
@@ -106,6 +106,8 @@ export interface MeshSide {
   hangsAt?: readonly number[]
   /** It lost a Primary, and shows its disk as Consistent until every connected peer answers or times out. */
   isAsking: boolean
+  /** It has made no connection since it lost a Primary. */
+  hasJustLostWriter?: boolean
   /** Its satellite pod, and with it the network namespace of its connections, is gone until then. */
   withoutNetworkUntilMs: number | undefined
   /** Completed resyncs to this side. */
@@ -162,6 +164,8 @@ export interface MeshSide {
   /** `read-balancing=prefer-remote`. */
   prefersRemote?: boolean
   hasQuorumOption: boolean
+  /** Its agent has set `on-no-quorum=io-error`. */
+  failsWithoutQuorum?: boolean
   /** When DRBD comes up; Infinity while the node boots. */
   upAtMs: number
   isUp: boolean
@@ -369,6 +373,14 @@ export const hasDataAccess = (mesh: Mesh, side: MeshSide): boolean =>
     (end) => end.connection === 'Connected' && !end.isUnread && (linkedPeer(mesh, side, end)?.disk ?? 'UpToDate') === 'UpToDate',
   )
 
+/** Freeze mode does not wait for an Outdated replica, but the writer is suspended if it reads no other. */
+export const awaitsOutdatedReplica = (mesh: Mesh, side: MeshSide): boolean =>
+  mesh.hasReconnectRaces === true &&
+  side.isPrimary &&
+  side.hasNoReads !== true &&
+  side.ends.some(({ isPeerOutdated, isLocked }) => isPeerOutdated && isLocked) &&
+  feedOf(mesh, side) === undefined
+
 /** A writer without a complete disk has noticed the loss of its last source, and a write hangs. */
 export const hasStrandedWrite = (mesh: Mesh, side: MeshSide): boolean =>
   side.isHanging &&
@@ -445,7 +457,7 @@ export function raiseWithPeers(mesh: Mesh, side: MeshSide, passes = (_a: number,
     if (peer.disk === 'Consistent' && peer.claim === side.claim && passes(side.node, peer.node)) raiseWithPeers(mesh, peer, passes)
 }
 
-export function openMesh(mesh: Mesh, node: number, isGenerationConfirmed = false): void {
+export function openMesh(mesh: Mesh, node: number): void {
   const side = meshSideOn(mesh, node)
   if (!side) return
   mesh.changes += 1
@@ -453,7 +465,7 @@ export function openMesh(mesh: Mesh, node: number, isGenerationConfirmed = false
   side.hasWritten = false
   side.leftOut = undefined
   side.mirrors = undefined
-  side.isGenerationOpen = !isGenerationConfirmed && mesh.hasReconnectRaces === true && side.part !== 'replica'
+  side.isGenerationOpen = mesh.hasReconnectRaces === true && side.part !== 'replica'
   if (side.disk === 'Consistent' && mesh.hasReconnectRaces === true) for (const end of side.ends) end.isFragile = end.isPeerIncomplete
   if (side.disk === 'Consistent') raiseWithPeers(mesh, side)
   if (side.disk === 'Diskless') side.claim = feedOf(mesh, side)?.claim
@@ -497,6 +509,7 @@ interface Wire {
 export function writeToMesh(mesh: Mesh, node: number, { passes, isLostFor, nowMs }: Wire): boolean {
   const side = meshSideOn(mesh, node)
   if (!side?.isPrimary || side.isFrozen || side.isSuspended || !hasQuorum(mesh, side) || awaitsConfirmation(mesh, side)) return false
+  if (awaitsOutdatedReplica(mesh, side)) return false
   let skipped: MeshSide[] = []
   let mirrors: MeshSide[] = []
   for (const end of side.ends) {
