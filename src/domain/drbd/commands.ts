@@ -15,7 +15,7 @@ interface ToPeer {
  * - `unlock` / `relock`: set fencing to `dont-care` / `resource-and-stonith` on one connection.
  * - `resume-io`: thaws the whole resource. On a device that is not suspended it starts a new data generation, which can lose writes.
  * - `quorum-off` / `quorum-back`: turn DRBD's quorum off, and restore it.
- * - `quorum-policy`: sets `on-no-quorum` to `io-error`. While quorum is off, that only makes a diskless writer start every data generation.
+ * - `quorum-policy`: sets `on-no-quorum` to `io-error`. While quorum is off, that fails no request, and a diskless writer starts every data generation.
  * - `secondary-force`: demotes. It acknowledges the writes that are in flight, so the workloads must be paused first. Later writes fail.
  * - `copy-marked` / `copy-all`: overwrites the peer's marked blocks, or all of them, with those of this replica.
  * - `pause-resync` / `resume-resync`: whether this replica and that peer may resync each other. Writes are not affected.

@@ -94,6 +94,8 @@ export interface Signals {
   readonly fullCopyBegan?: number
   /** That resync fills a disk which was attached while a peer was Primary. */
   readonly diskReplaced?: number
+  /** Instead of that, if no peer was UpToDate at the attach. */
+  readonly diskReplacedAlone?: number
   /** DRBD has erased the marks of an unfinished resync to this node, and continues without them. */
   readonly resyncCutShort?: number
 }

@@ -151,3 +151,22 @@ test('a source that was paused before the agent started counts as one that has b
   }
   expect(['exists', 'change'].map(begins)).toEqual([false, true])
 })
+
+test('a disk counts as replaced alone if no peer was UpToDate at the attach, even if one is when the copy begins', () => {
+  const source = 'peer-device name:v0a1 peer-node-id:1 volume:0'
+  const replacements = (peerDisk: string) => {
+    const events = [
+      'connection name:v0a1 peer-node-id:2 role:Primary',
+      `${source} peer-disk:${peerDisk}`,
+      ...['Diskless', 'Attaching', 'Inconsistent'].map((disk) => `device name:v0a1 volume:0 disk:${disk}`),
+      `${source} replication:WFBitMapT peer-disk:UpToDate`,
+      `${source} replication:StartingSyncT`,
+    ]
+    const signals = signalsIn('marked-copy', events.map((event) => `change ${event}\n`).join(''))['a1']
+    return ['diskReplaced', 'diskReplacedAlone'].map((name) => new RegExp(`\\b${name}\\b`).test(String(signals)))
+  }
+  expect([replacements('UpToDate'), replacements('DUnknown')]).toEqual([
+    [true, false],
+    [false, true],
+  ])
+})

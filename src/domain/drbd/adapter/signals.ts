@@ -30,6 +30,8 @@ interface Followed {
   hasResynced?: boolean
   /** Its disk was attached while a peer was Primary, and has not been UpToDate since. */
   isAttachedInUse?: boolean
+  /** No peer was UpToDate then. */
+  isAttachedAlone?: boolean
 }
 
 const PEER_DEVICE_FIELDS: ReadonlySet<string> = new Set(['replication', 'peer-disk', 'resync-suspended'])
@@ -138,8 +140,11 @@ export class SignalDetector {
     if (newPrimary && isBehind(was) && disk === 'UpToDate') this.#rise(followed, newPrimary, 'raisedOwnDisk', was)
     if (isDetaching(was, disk)) this.#signal(followed, 'disturbed')
     if (disk === 'Inconsistent' && was !== disk) marksOf(followed, fields.get('volume') ?? '').onInconsistentDisk()
-    if (was === 'Diskless' && disk !== undefined)
-      followed.isAttachedInUse = [...followed.peers.values()].some(({ connection }) => connection.get('role') === 'Primary')
+    if (was === 'Diskless' && disk !== undefined) {
+      const peers = [...followed.peers.values()]
+      followed.isAttachedInUse = peers.some(({ connection }) => connection.get('role') === 'Primary')
+      followed.isAttachedAlone = !peers.some(({ devices }) => [...devices.values()].some((one) => one.get('peer-disk') === 'UpToDate'))
+    }
     if (disk === 'UpToDate') followed.isAttachedInUse = false
     // The other volumes of the resource follow.
     followed.newPrimary = newPrimary
@@ -197,7 +202,8 @@ export class SignalDetector {
     if ([...peer.devices.values()].every((device) => device.has('is-copied'))) {
       for (const device of peer.devices.values()) device.delete('is-copied')
       this.#signal(followed, 'fullCopyBegan')
-      if (followed.isAttachedInUse === true) this.#signal(followed, 'diskReplaced')
+      if (followed.isAttachedInUse === true)
+        this.#signal(followed, followed.isAttachedAlone === true ? 'diskReplacedAlone' : 'diskReplaced')
       followed.isAttachedInUse = false
     }
     if (marksOf(followed, volume).onPeerDevice(Number(fields.get('peer-node-id')), fields, sizeKib)) {

@@ -28,6 +28,7 @@ const withPeer = (resource: Resource, change: Partial<Connection>, ofVolumes: Pa
 test('a frozen writer raises an alarm only while its lost peer is alive', () => {
   expect(kinds(frozen, 'node-b1')).toEqual(['path-cut node-b1'])
   expect(kinds(frozen, 'node-a2')).toEqual([])
+  expect(kinds({ ...frozen, suspended: { ...frozen.suspended, fencing: false, noData: true } }, 'node-b1')).toEqual(['path-cut node-b1'])
   expect(kinds({ ...frozen, role: 'Secondary' }, 'node-b1')).toEqual([])
   expect(kinds(withPeer(frozen, {}, { isPeerClient: true }), 'node-b1')).toEqual([])
 })

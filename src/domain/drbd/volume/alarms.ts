@@ -48,7 +48,8 @@ export function alarmsOf({ resource, saved, suspects, unready, stalls, refusals 
   const accused = new Set(saved.accused?.keys())
   for (const connection of resource.connections) {
     const { peer, connectionState } = connection
-    const isFrozen = suspended.fencing || saved.frozen?.peers.includes(peer) === true
+    // DRBD ends the freeze for a replica that it has outdated, but the writer may have no other to read.
+    const isFrozen = suspended.fencing || suspended.noData || saved.frozen?.peers.includes(peer) === true
     // A diskless node closes a connection itself if that replica may be stale.
     const isRefused = (connectionState === 'StandAlone' && isDiskless(resource)) || refusals?.has(peer) === true
     if (unready?.has(peer) === true && facts.living.has(peer))

@@ -55,20 +55,13 @@ describe('a replica becomes suspect', () => {
     expect(kinds).toEqual(['full', undefined, undefined])
   })
 
-  test('in full if its disk is replaced, unless the writer reports that it is not frozen', () => {
+  test('in full if its disk is replaced, unless it had a source and the writer reports that it is not frozen', () => {
     const after = (said: Said, before?: Suspicion, signals: Resource['signals'] = { fullCopyBegan: 1, diskReplaced: 2, last: 2 }) =>
       next(before, volumeWith({ a1: { replicationState: 'SyncTarget' }, a2: WRITER }, { disk: 'Inconsistent', signals }), { said })
     const frozen = { a2: { isFrozen: true } }
     expect([after(frozen), after({}), after(frozen, full), after(clean)]).toEqual(['full', 'full', 'full', undefined])
     expect(after(frozen, undefined, { fullCopyBegan: 1, last: 1 })).toBeUndefined()
-  })
-
-  test('in full if its new disk had no source until the resync began, whatever the writer reports', () => {
-    const signals = { fullCopyBegan: 1, diskReplaced: 2, last: 2 }
-    const resource = volumeWith({ a1: { replicationState: 'SyncTarget' }, a2: WRITER }, { disk: 'Inconsistent', signals })
-    const after = (a1: End) =>
-      next(undefined, resource, { said: clean, previous: volumeWith({ a1, a2: WRITER }, { disk: 'Inconsistent' }) })
-    expect([AWAY, {}, { replicationState: 'WFBitMapT' }].map(after)).toEqual(['full', undefined, undefined])
+    expect(after(clean, undefined, { fullCopyBegan: 1, diskReplacedAlone: 2, last: 2 })).toBe('full')
   })
 
   test('if it is Outdated although it reaches the writer, and no resync begins', () => {

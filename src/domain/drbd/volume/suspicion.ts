@@ -136,12 +136,12 @@ function cutShort(reading: RepairReading): number | undefined {
 /** Whether the resync to this replica may leave out the writes that a frozen writer has not completed. */
 function mayLosePendingWrites(reading: RepairReading): boolean {
   const { connections, signals } = reading.resource
-  // The return of the source both begins the resync and thaws the writer, so its report can come too late.
-  const hadNoSource = reading.previous?.connections.some((one) => hasDisk(one, 'UpToDate')) === false
   const mayBeFrozen = ({ peer, peerRole }: Connection): boolean =>
-    peerRole === 'Primary' && (hadNoSource || reading.reportOf(peer)?.ends[0]?.isFrozen !== false)
+    peerRole === 'Primary' && reading.reportOf(peer)?.ends[0]?.isFrozen !== false
   // At the thaw, DRBD clears the marks of those that had reached the old disk.
   if (isNew(signals?.diskReplaced, reading) && connections.some(mayBeFrozen)) return true
+  // The return of the source both begins the resync and thaws the writer, so its report can come too late.
+  if (isNew(signals?.diskReplacedAlone, reading)) return true
   // DRBD outdates a source that does not reach the writer, and continues the resync. Those writes later reach only the source.
   return connections.some(isWriterWithoutDisk) && connections.some((one) => isIn(one, 'SyncTarget') && hasDisk(one, 'Outdated'))
 }

@@ -11,6 +11,7 @@ import {
   isReadByWriter,
   linkedPeer,
   linkedPeers,
+  looksUpToDate,
   type Mesh,
   type MeshEnd,
   type MeshSide,
@@ -253,7 +254,9 @@ export function replaceDisk(mesh: Mesh, side: MeshSide, untilMs: number): void {
   copyAnew(mesh, side.node, untilMs)
   if (mesh.hasReconnectRaces === true && isInGeneration) side.oldGeneration = 'offered'
   side.isCutShort = mesh.hasReconnectRaces === true && side.hasPendingWrite === true
-  side.isReplacedInUse = side.isUp && linkedPeers(mesh, side).some(({ isPrimary }) => isPrimary)
+  const peers = side.isUp ? linkedPeers(mesh, side) : []
+  const kind = peers.some(looksUpToDate) ? 'diskReplaced' : 'diskReplacedAlone'
+  side.replacedInUse = peers.some(({ isPrimary }) => isPrimary) ? kind : undefined
 }
 
 function becomeTarget(mesh: Mesh, side: MeshSide, untilMs: number): void {

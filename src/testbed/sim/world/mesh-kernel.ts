@@ -611,8 +611,8 @@ function changeDisk(mesh: Mesh, side: MeshSide, events: MeshEvents): void {
       signalOn(mesh, source, back, 'resyncedTo')
     }
     if (source && side.isCopyDue === true) signal(mesh, side, 'fullCopyBegan')
-    if (source && side.isReplacedInUse === true) signal(mesh, side, 'diskReplaced')
-    if (source) side.isCopyDue = side.isReplacedInUse = false
+    if (source && side.replacedInUse !== undefined) signal(mesh, side, side.replacedInUse)
+    if (source) Object.assign(side, { isCopyDue: false, replacedInUse: undefined })
     if (side.resyncsFrom !== source?.node) mesh.changes += 1
     side.resyncsFrom = source?.node
     if (source) side.sourceClaim = source.claim

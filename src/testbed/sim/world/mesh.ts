@@ -129,7 +129,7 @@ export interface MeshSide {
   /** Its next resync copies every block. */
   isCopyDue?: boolean
   /** That is because it got a new disk while a peer was Primary. */
-  isReplacedInUse?: boolean
+  replacedInUse?: 'diskReplaced' | 'diskReplacedAlone' | undefined
   /** Its resync has begun, from this peer. */
   resyncsFrom?: number | undefined
   /** The data generation of its last source. The target of a full copy shares it. */
