@@ -6,7 +6,7 @@ steps:
   - { atMs: 10000, fault: { kind: storage, target: b1, how: disk-fails } }
   - { atMs: 17000, fault: { kind: power-off, target: a1 } }
   - { atMs: 60000, fault: { kind: power-on, target: a1 } }
-  - { atMs: 142300, fault: { kind: stop, target: b2, forMs: 1200 } }
+  - { atMs: 142100, fault: { kind: stop, target: b2, forMs: 1200 } }
 expect:
   - { atMs: 200000, fenced: [], run: [a, b], sameCopies: true }
 untilMs: 200000

@@ -47,6 +47,7 @@ describe('a surviving replica', () => {
   test.each([
     ['it is one of two in freeze mode', { ends: two }],
     ['it is one of two, and no diskless node has the volume', { ends: { a1: OUT }, quorum: 'majority' }],
+    ['it is one of two, and the writer', { ends: two, quorum: 'majority', own: { role: 'Primary' } }],
     ['the replica may connect at any time', { ends: { a1: { ...OUT, connectionState: 'Connecting' }, b2: {} } }],
     ['the replica has no marks', { ends: { a1: { ...OUT, outOfSyncKib: 0 }, b2: {} } }],
     ['the replica is not fenced', { fenced: '' }],

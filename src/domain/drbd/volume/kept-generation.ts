@@ -52,7 +52,7 @@ export function planGenerationCheck(
   const replicas = resource.connections.filter((one) => !isDisklessPeer(one))
   const clients = resource.connections.filter((one) => isDisklessPeer(one) && !isFenced(one.peer))
   const isUsual = staysWithoutQuorum(view) && clients.some((one) => isFreezing(shown, one))
-  if (replicas.length < 2 && (isUsual || clients.length === 0)) return undefined
+  if (replicas.length < 2 && (isUsual || clients.length === 0 || resource.role === 'Primary')) return undefined
   for (const { peer, peerNodeId, connectionState, volumes } of replicas) {
     const marked = volumes.find(({ outOfSyncKib = 0 }) => outOfSyncKib > 0)
     const isKeptOut = isFenced(peer) && connectionState === 'StandAlone'

@@ -2,6 +2,7 @@
 import {
   absentReplicas,
   allowsTwoPrimaries,
+  awaitsOutdatedReplica,
   endTo,
   feedOf,
   hasBlockedTurn,
@@ -224,6 +225,7 @@ function meet(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): void {
   const isOfDisks = a.disk !== 'Diskless' && b.disk !== 'Diskless'
   if (isOfDisks ? !joinDisks(mesh, a, b, events) : !fits(mesh, a, b) || !fits(mesh, b, a)) return
   mesh.changes += 1
+  const suspended = [a, b].filter((side) => side.isFrozen || awaitsOutdatedReplica(mesh, side))
   for (const side of [a, b]) resendToTarget(mesh, side, side === a ? b : a, events)
   for (const side of [a, b]) raiseTarget(mesh, side, side === a ? b : a, events)
   for (const side of [a, b]) mistakeNewDisk(mesh, side, side === a ? b : a, events)
@@ -269,7 +271,7 @@ function meet(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): void {
     // A diskless writer accepts only a replica of its own generation, which is therefore the newest. A resync target accepts any.
     if ((other.disk === 'Outdated' || other.disk === 'Consistent') && side.isPrimary && side.disk !== 'Inconsistent')
       other.disk = 'UpToDate'
-    const isInTime = side.isPrimary && side.isFrozen && other.disk === 'UpToDate' && !end.isSkipped && !end.isPassedOver
+    const isInTime = side.isPrimary && suspended.includes(side) && other.disk === 'UpToDate' && !end.isSkipped && !end.isPassedOver
     if (isInTime && other.missesNextWrite !== true) signalOn(mesh, side, end, 'returnedInTime')
   }
 }
