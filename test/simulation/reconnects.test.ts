@@ -168,7 +168,7 @@ test('a writer that lost its replicas one after the other costs no full copy whe
 test('a replica is repaired if a writer with a disk passes it over after a third one has resynced it', async () => {
   const site = await siteOf({ volumes: [{ home: 'b1', replicas: ['a1', 'b1', 'b2'] }] })
   const [volume] = site.world.volumes as [Mesh]
-  const [a1, b1] = volume.sides as [MeshSide, MeshSide]
+  const [a1] = volume.sides as [MeshSide]
   const cut = async (from: string, to: string, forMs: number) => {
     cutStorage(site, from, [to])
     await site.wait(forMs)
