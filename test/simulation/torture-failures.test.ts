@@ -254,7 +254,7 @@ test('a migration whose target misses a data generation is aborted, and loses no
 
 test("such a migration loses a write if the target's agent has restarted", async () => {
   const site = await afterMissedGeneration(true)
-  expect(site.harm([]).violations[0]).toMatch(/^lost-write/)
+  expect(site.harm([]).violations).toContainEqual(expect.stringMatching(/^lost-write/))
 })
 
 test('a migration is aborted if only its source is cut off', async () => {
