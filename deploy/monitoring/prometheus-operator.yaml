@@ -376,7 +376,7 @@ spec:
           annotations:
             runbook_url: docs/runbook.md#roomfencestoragepathcut
             summary: 'the storage path from {{ $labels.agent_node }} to {{ $labels.peer }} is cut: {{ $value }} volumes are frozen{{ with $labels.maintenance }}. To get all VMs running: roomfence maintenance {{ . }} --by NAME{{ end }}'
-            description: 'DRBD lost a peer that still sends heartbeats. Nothing is fenced, and in freeze mode the writers hang. Do: repair the storage network. If that takes too long, run the `maintenance` command that this alert and `status` print. It kills the VMs of one node or room, which restart elsewhere, and the other writers resume. After the repair, run `end-maintenance` with the same options. If the network works and other volumes are connected, DRBD is refusing the connection.'
+            description: 'DRBD lost a peer that still sends heartbeats. Nothing is fenced, and in freeze mode the writers hang. Do: repair the storage network. If that takes too long, run the `maintenance` command that this alert and `status` print. It kills the VMs of one node or room, which restart elsewhere, and the other writers resume. After the repair, run `end-maintenance` with the same options. If the network works and other volumes are connected, DRBD is refusing the connection. If no command is printed, only a repair of the network may help: the VM can have lost the only replica that it can read.'
         - alert: RoomfenceReplicaSkipped
           expr: roomfence_storage_replicas_skipped > 0
           for: 30s
