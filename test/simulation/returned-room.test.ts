@@ -55,3 +55,30 @@ test.each([
   expect(new Set(connections)).toEqual(new Set(['Connected']))
   expect(site.harm([])).toMatchObject({ violations: [], down: 0 })
 })
+
+const lossesOf = ({ world }: Site): number =>
+  world.volumes.flatMap(({ sides }) => sides.flatMap(({ ends }) => ends)).reduce((sum, { losses }) => sum + losses, 0)
+
+test('a rolling restart of the agents and a new epoch close no connection to the returned room', async () => {
+  const site = await returnedSite()
+  const before = lossesOf(site)
+  for (const target of ['a2', 'b1', 'a1']) {
+    site.apply({ kind: 'install', target, backMs: 15_000 })
+    await site.wait(25_000)
+  }
+  site.apply({ kind: 'unfence', target: 'b2' })
+  await site.wait(10_000)
+  expect(site.members.map(({ standing }) => standing === 'fenced')).toEqual([false, false, true, false])
+  expect([lossesOf(site) - before, site.harm([]).violations]).toEqual([0, []])
+})
+
+test('a returned node without an agent is disconnected when the writer is lost', async () => {
+  const site = await returnedSite()
+  site.apply({ kind: 'install', target: 'b1', backMs: 60_000 })
+  await site.wait(15_000)
+  site.apply({ kind: 'power-off', target: 'a2' })
+  await site.wait(4_000)
+  const b1 = site.world.nodeByName.get('b1')?.index
+  const ends = site.world.volumes.flatMap(({ sides }) => sides[0]?.ends.filter(({ peer }) => peer === b1) ?? [])
+  expect(new Set(ends.map(({ connection }) => connection))).toEqual(new Set(['StandAlone']))
+})

@@ -7,6 +7,7 @@ import { nodeProof } from '../../../consensus/protocol/proof.ts'
 import { isKilling } from '../../../consensus/protocol/running.ts'
 import type { State } from '../../../consensus/protocol/state.ts'
 import { entriesFor, type Need, type StorageEntry, type StorageReports } from '../../../consensus/wire/storage-report.ts'
+import { type Admissions, keptPeers } from './admissions.ts'
 import { type ConnectionView, targetState } from './connections.ts'
 import { optionsOf } from '../volume/freeze-mode.ts'
 import {
@@ -84,6 +85,7 @@ export interface PlanFacts {
   readonly ordered: ReadonlySet<string>
   /** Whether the connection that this agent ordered has come up since, even if it is lost again. */
   readonly hasConnected?: (peer: string) => boolean
+  readonly admissions?: Admissions | undefined
   /** This agent has killed the volume's pods, and cannot wait until they close it. */
   readonly isKilled: boolean
   /** See consistent-source.ts. */
@@ -117,21 +119,33 @@ const namesOf = memoize((membership: Membership) => {
   return { members: setOf(members), fenced, unfenced: members.filter((node) => !fenced.has(node)) }
 })
 
-export function connectionView(facts: PlanFacts, membership: Membership, resource: Resource): ConnectionView {
-  const { state, saved } = facts
-  const { name } = resource
-  const { members, fenced, unfenced } = namesOf(membership)
-  const isFenced = fenced.has(state.self.node)
-  const { level, isVerified } = state.process.containment
-  const killed = membership.members.filter((member) => hasKilled(facts, member)).map(({ node }) => node)
-  const demoted = killed.filter((node) => isIdle(facts, membership, name, node))
+/** What the fenced nodes have shown: their kill, their demotion, and that their replica may connect. */
+export function fencedPeers(facts: PlanFacts, membership: Membership, resource: Resource) {
+  const isFenced = namesOf(membership).fenced.has(facts.state.self.node)
+  const killed: readonly string[] = membership.members.filter((member) => hasKilled(facts, member)).map(({ node }) => node)
+  const demoted = killed.filter((node) => isIdle(facts, membership, resource.name, node))
   // An admission is for one connection.
-  const isAdmitted = (node: NodeId): boolean =>
-    facts.ordered.has(node) && (isConnectedTo(resource, node) || facts.hasConnected?.(node) !== true)
+  const isAdmitted = (node: string): boolean =>
+    isConnectedTo(resource, node) ? wasAdmitted(facts, node) : facts.ordered.has(node) && facts.hasConnected?.(node) !== true
   const mayBeAdmitted = (node: NodeId): boolean =>
     (isAdmitted(node) || !isTooEarly(facts, membership, resource, node, demoted)) && mayBeRead(facts, membership, resource, node)
-  const mayRejoin = (node: NodeId): boolean =>
-    (demoted.includes(node) && (isFenced || mayBeAdmitted(node))) || isInGrace(facts, resource, node)
+  const isAdmissible = (node: string): boolean => demoted.includes(node) && (isFenced || mayBeAdmitted(node as NodeId))
+  return { killed, demoted, isAdmissible }
+}
+
+/** This agent has connected the peer, or would have if its predecessor had not. */
+const wasAdmitted = ({ ordered, admissions }: PlanFacts, peer: string): boolean => ordered.has(peer) || admissions?.has(peer) === true
+
+export function connectionView(facts: PlanFacts, membership: Membership, resource: Resource): ConnectionView {
+  const { state, saved, shown, admissions, firstReadAtMs, nowMs } = facts
+  const { name } = resource
+  const { members, fenced, unfenced } = namesOf(membership)
+  const self = state.self.node
+  const isFenced = fenced.has(self)
+  const { level, isVerified } = state.process.containment
+  const { killed, demoted, isAdmissible } = fencedPeers(facts, membership, resource)
+  const isHeard = (peer: string): boolean => killed.includes(peer) && reportOn(facts, membership, name, peer) !== undefined
+  const kept = fenced.size === 0 ? [] : keptPeers({ self, resource, shown, fenced, admissions, isHeard, runsForMs: nowMs - firstReadAtMs })
   const { touched } = saved
   const isUnreadable = (node: NodeId): boolean =>
     touched.has(node) && !facts.ordered.has(node) && isAway(resource, node) && !mayBeRead(facts, membership, resource, node)
@@ -140,7 +154,7 @@ export function connectionView(facts: PlanFacts, membership: Membership, resourc
     standing: isFenced ? (level === 'kill' && isVerified ? 'killed' : 'fenced') : 'unfenced',
     members,
     fenced,
-    rejoining: setOf(killed.filter(mayRejoin)),
+    rejoining: setOf([...kept, ...killed.filter((node) => isAdmissible(node) || isInGrace(facts, resource, node as NodeId))]),
     confirmedSecondary: new Set([...demoted, ...unfenced]),
     unreadable: setOf(unfenced.filter(isUnreadable)),
     held: holdOf(facts, membership, resource),
@@ -323,11 +337,12 @@ const isIdle = (facts: PlanFacts, membership: Membership, resource: string, node
  * A new epoch voids all reports. A peer that has killed its workloads stays connected meanwhile if DRBD shows it as Secondary: a forced
  * disconnect would freeze the writer, and hide a skipped replica. A node that reads from that peer must have admitted it before.
  */
-function isInGrace({ state, ordered, learnedAtMs, nowMs }: PlanFacts, resource: Resource, node: NodeId): boolean {
+function isInGrace(facts: PlanFacts, resource: Resource, node: NodeId): boolean {
+  const { state, learnedAtMs, nowMs } = facts
   const { role, connections } = resource
   const connection = connections.find(({ peer }) => peer === node)
   if (connection === undefined || nowMs - learnedAtMs >= NEW_EPOCH_GRACE_MS) return false
-  const isAdmitted = ordered.has(node)
+  const isAdmitted = wasAdmitted(facts, node)
   // An interrupted handshake can leave DRBD stuck. A writer without data cannot have left the replica behind since it admitted it.
   if (connection.connectionState === 'Connecting')
     return isAdmitted && role === 'Primary' && readsFromPeers(resource) && !connections.some(isConnectedUpToDate)
@@ -342,7 +357,7 @@ function mayBeRead(facts: PlanFacts, membership: Membership, resource: Resource,
   if (!readsFromPeers(resource)) return true
   // This agent has admitted the replica, and every write since has gone to it. It stays the newest if its source loses its disk.
   const isWrittenTo = (peer: string, hasState = isConnectedUpToDate): boolean =>
-    resource.role === 'Primary' && facts.ordered.has(peer) && resource.connections.some((one) => one.peer === peer && hasState(one))
+    resource.role === 'Primary' && wasAdmitted(facts, peer) && resource.connections.some((one) => one.peer === peer && hasState(one))
   if (isWrittenTo(node)) return true
   // The resync of a target may have just ended, and a disconnect would then cost a full copy.
   if (isWrittenTo(node, isIncompletePeer) && facts.shown && mayStopReading(repairView(facts, membership, resource))) return true

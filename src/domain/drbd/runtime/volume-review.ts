@@ -30,9 +30,10 @@ import {
 } from '../volume/saved-verdicts.ts'
 import { afterApproval, afterLostWrites, afterReading, isInDispute, mayTrustReplica } from '../volume/saved-volume.ts'
 import { currentReplicas, goodReplicas, type StorageFacts, storageProof } from '../site/storage-proof.ts'
+import { nextAdmissions } from '../plan/admissions.ts'
 import { unreadyReplicas } from '../plan/hold.ts'
 import { nextNewGeneration } from '../plan/new-generation.ts'
-import { type PlanFacts, reportOn, verdictOf } from '../plan/views.ts'
+import { fencedPeers, type PlanFacts, reportOn, verdictOf } from '../plan/views.ts'
 import { readAtMsOf } from '../adapter/snapshot.ts'
 import { takeTurnToCopy, takeTurnToReconnect } from './copy-turns.ts'
 import { type DrbdHost, hasFirewall } from './host.ts'
@@ -146,6 +147,9 @@ export class VolumeReview {
       ownPriority: () => this.#options.priorities?.priorityOf(name) ?? 0,
       nowMs,
     })
+    const isAdmissible = (peer: string): boolean =>
+      now !== undefined && fencedPeers(this.planFacts(volume), now, resource).isAdmissible(peer)
+    volume.admissions = nextAdmissions(volume.admissions, resource, (peer) => !isUnfenced(peer), isAdmissible)
     // Older formats cannot say that a disk is not ready.
     if (now === undefined || formatOf(now) < FORMAT_WITH_DISK_FLAGS) return
     const lastReportAtMs = (peer: string): number =>
@@ -284,6 +288,7 @@ export class VolumeReview {
       tried: volume.tried(nowMs()),
       ordered: volume.ordered,
       hasConnected: (peer) => volume.hasConnected(peer),
+      admissions: volume.admissions,
       promotedTargets: volume.promotedTargets,
       checkedPeers: volume.checkedPeers,
       isNewGenerationDue: volume.newGeneration?.isDue === true,
