@@ -62,23 +62,31 @@ const lossesOf = ({ world }: Site): number =>
 test('a rolling restart of the agents and a new epoch close no connection to the returned room', async () => {
   const site = await returnedSite()
   const before = lossesOf(site)
-  for (const target of ['a2', 'b1', 'a1']) {
-    site.apply({ kind: 'install', target, backMs: 15_000 })
+  // A survivor's watchdog resets its node after 30 s.
+  for (const [target, backMs] of [
+    ['a2', 2_000],
+    ['b1', 15_000],
+    ['a1', 15_000],
+  ] as const) {
+    site.apply({ kind: 'crash', target, backMs })
     await site.wait(25_000)
   }
   site.apply({ kind: 'unfence', target: 'b2' })
   await site.wait(10_000)
+  expect(site.world.nodes.filter(({ state }) => state === undefined)).toEqual([])
   expect(site.members.map(({ standing }) => standing === 'fenced')).toEqual([false, false, true, false])
   expect([lossesOf(site) - before, site.harm([]).violations]).toEqual([0, []])
 })
 
-test('a returned node without an agent is disconnected when the writer is lost', async () => {
+test('a VM fails over after a short cut has made a returned replica without an agent the only source', async () => {
   const site = await returnedSite()
-  site.apply({ kind: 'install', target: 'b1', backMs: 60_000 })
+  site.apply({ kind: 'install', target: 'b1', backMs: 600_000 })
+  await site.wait(20_000)
+  site.apply({ kind: 'cut', from: 'a1', to: 'a2', isOneWay: false, path: STORAGE_PATH })
+  await site.wait(4_000)
+  site.apply({ kind: 'heal' })
   await site.wait(15_000)
   site.apply({ kind: 'power-off', target: 'a2' })
-  await site.wait(4_000)
-  const b1 = site.world.nodeByName.get('b1')?.index
-  const ends = site.world.volumes.flatMap(({ sides }) => sides[0]?.ends.filter(({ peer }) => peer === b1) ?? [])
-  expect(new Set(ends.map(({ connection }) => connection))).toEqual(new Set(['StandAlone']))
+  await site.wait(40_000)
+  expect(site.harm(['a2'])).toMatchObject({ violations: [], down: 0 })
 })

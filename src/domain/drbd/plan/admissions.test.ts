@@ -1,25 +1,50 @@
-import { expect, test } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import { snapshotOf } from '../../../../test/support/drbd-node.ts'
 import { AWAY, volumeWith, WRITER } from '../../../../test/support/repair-readings.ts'
+import { remembered } from '../../../../test/support/survivor-views.ts'
 import { keptPeers, nextAdmissions, type RestartFacts } from './admissions.ts'
 
 const returned = volumeWith({ b1: {}, a2: WRITER })
-const ADMITTED = new Map([['b1', 0]])
+const ADMITTED = new Map([['b1', { losses: 0, atMs: 0 }]])
 
-/** On a1, long after its start. The agent of the fenced b1 is silent. */
-function keptWith({ resource = returned, ...change }: Partial<RestartFacts>): readonly string[] {
+/** On a1, long after its start. The agent of the fenced b1 has been silent since the time 0. */
+function isKept({ resource = returned, ...change }: Partial<RestartFacts> = {}): boolean {
   const [shown] = snapshotOf(resource).shown
-  const facts = { self: 'a1', fenced: new Set(['b1']), admissions: ADMITTED, isHeard: () => false, runsForMs: 60_000 }
-  return keptPeers({ ...facts, resource, shown, ...change })
+  const facts = { self: 'a1', fenced: new Set(['b1']), admissions: ADMITTED, isHeard: () => false, isTakeoverDue: () => false }
+  return keptPeers({ ...facts, resource, shown, memory: undefined, firstReadAtMs: -100_000, nowMs: 20_000, ...change }).includes('b1')
 }
 
-test('an admitted peer stays connected while its agent is silent', () => {
-  expect([keptWith({}), keptWith({ resource: volumeWith({ b1: {} }, { role: 'Primary' }) })]).toEqual([['b1'], ['b1']])
+test('an admitted peer stays connected for a minute without its agent', () => {
+  const onWriter = { resource: volumeWith({ b1: {} }, { role: 'Primary' }) }
+  expect([isKept(onWriter), isKept({ nowMs: 59_999 }), isKept({ nowMs: 60_000 })]).toEqual([true, true, false])
 })
 
-test('a new agent waits five seconds for the reports', () => {
-  const after = (runsForMs: number) => keptWith({ admissions: undefined, isHeard: () => true, runsForMs })
-  expect([after(4_999), after(5_000)]).toEqual([['b1'], []])
+test('a writer that is lost counts until its fence', () => {
+  const lost = { resource: volumeWith({ b1: {}, a2: AWAY }), memory: remembered(['a2'], { primaryInEpoch: 1 }) }
+  expect([isKept(lost), isKept({ ...lost, memory: remembered(['a2']) }), isKept({ ...lost, fenced: new Set(['b1', 'a2']) })]).toEqual([
+    true,
+    false,
+    false,
+  ])
+})
+
+test('a new agent waits five seconds for the reports, unless the takeover is still due', () => {
+  const after = (nowMs: number, change = {}) => isKept({ admissions: undefined, isHeard: () => true, firstReadAtMs: 0, nowMs, ...change })
+  expect([after(4_999), after(5_000), after(0, { isTakeoverDue: () => true })]).toEqual([true, false, false])
+})
+
+describe('an admitted peer without an agent stays connected for good', () => {
+  test.each([
+    ['an Outdated replica', {}, { disk: 'Outdated' }, true],
+    ['a resync target', {}, { disk: 'Inconsistent' }, true],
+    ['a diskless writer', { a2: AWAY }, { disk: 'Diskless', role: 'Primary' }, true],
+    ['a diskless writer with another replica', { a2: {} }, { disk: 'Diskless', role: 'Primary' }, false],
+    ['a diskless Secondary', {}, { disk: 'Diskless' }, false],
+    ['an Outdated replica, and Outdated too', { b1: { peerDiskState: 'Outdated' } }, { disk: 'Outdated' }, false],
+  ] as const)('if it is the last source of %s', (_, ends, own, expected) => {
+    const resource = volumeWith({ b1: {}, ...ends }, own)
+    expect([isKept({ resource, nowMs: 600_000 }), isKept({ resource, admissions: undefined })]).toEqual([expected, false])
+  })
 })
 
 const [options] = snapshotOf(returned).shown
@@ -36,22 +61,23 @@ test.each([
   ['two Primaries are allowed', { shown: migrating }],
   ['the options are unknown', { shown: undefined }],
 ])('a peer is not kept if %s', (_, change) => {
-  expect(keptWith(change)).toEqual([])
+  expect(isKept(change)).toBe(false)
 })
 
-test('an admission begins with the reports, and ends with its connection or its fence', () => {
-  const next = (before, resource, { isFenced = true, isAdmissible = false } = {}) =>
+test('an admission is renewed by the reports, and ends with its connection or its fence', () => {
+  const atMs = (before, resource, { isFenced = true, isAdmissible = false } = {}) =>
     nextAdmissions(
       before,
       resource,
       (peer) => isFenced && peer === 'b1',
       () => isAdmissible,
-    )
-  expect([next(undefined, returned, { isAdmissible: true }), next(ADMITTED, returned)]).toEqual([ADMITTED, ADMITTED])
+      7,
+    )?.get('b1')?.atMs
+  expect([atMs(ADMITTED, returned, { isAdmissible: true }), atMs(ADMITTED, returned)]).toEqual([7, 0])
   expect([
-    next(undefined, returned),
-    next(ADMITTED, volumeWith({ b1: AWAY }), { isAdmissible: true }),
-    next(ADMITTED, volumeWith({ b1: { losses: 1 } })),
-    next(ADMITTED, returned, { isFenced: false }),
+    atMs(undefined, returned),
+    atMs(ADMITTED, volumeWith({ b1: AWAY }), { isAdmissible: true }),
+    atMs(ADMITTED, volumeWith({ b1: { losses: 1 } })),
+    atMs(ADMITTED, returned, { isFenced: false }),
   ]).toEqual([undefined, undefined, undefined, undefined])
 })

@@ -50,6 +50,7 @@ import {
   detachedPeers,
   FORMAT_WITH_VERDICTS,
   isFencedAlike,
+  isSettled,
   isStillCurrent,
   lastAcks,
 } from '../volume/saved-verdicts.ts'
@@ -126,27 +127,26 @@ export function fencedPeers(facts: PlanFacts, membership: Membership, resource: 
   const demoted = killed.filter((node) => isIdle(facts, membership, resource.name, node))
   // An admission is for one connection.
   const isAdmitted = (node: string): boolean =>
-    isConnectedTo(resource, node) ? wasAdmitted(facts, node) : facts.ordered.has(node) && facts.hasConnected?.(node) !== true
+    facts.ordered.has(node) && (isConnectedTo(resource, node) || facts.hasConnected?.(node) !== true)
   const mayBeAdmitted = (node: NodeId): boolean =>
     (isAdmitted(node) || !isTooEarly(facts, membership, resource, node, demoted)) && mayBeRead(facts, membership, resource, node)
   const isAdmissible = (node: string): boolean => demoted.includes(node) && (isFenced || mayBeAdmitted(node as NodeId))
   return { killed, demoted, isAdmissible }
 }
 
-/** This agent has connected the peer, or would have if its predecessor had not. */
-const wasAdmitted = ({ ordered, admissions }: PlanFacts, peer: string): boolean => ordered.has(peer) || admissions?.has(peer) === true
-
 export function connectionView(facts: PlanFacts, membership: Membership, resource: Resource): ConnectionView {
   const { state, saved, shown, admissions, firstReadAtMs, nowMs } = facts
   const { name } = resource
   const { members, fenced, unfenced } = namesOf(membership)
+  const { touched, memory, verdict } = saved
   const self = state.self.node
   const isFenced = fenced.has(self)
   const { level, isVerified } = state.process.containment
   const { killed, demoted, isAdmissible } = fencedPeers(facts, membership, resource)
   const isHeard = (peer: string): boolean => killed.includes(peer) && reportOn(facts, membership, name, peer) !== undefined
-  const kept = fenced.size === 0 ? [] : keptPeers({ self, resource, shown, fenced, admissions, isHeard, runsForMs: nowMs - firstReadAtMs })
-  const { touched } = saved
+  const isTakeoverDue = (peer: string): boolean => isStillCurrent(verdict, membership, self) && !isSettled(verdict, membership, peer)
+  const kept =
+    fenced.size === 0 ? [] : keptPeers({ self, resource, shown, memory, fenced, admissions, isHeard, isTakeoverDue, firstReadAtMs, nowMs })
   const isUnreadable = (node: NodeId): boolean =>
     touched.has(node) && !facts.ordered.has(node) && isAway(resource, node) && !mayBeRead(facts, membership, resource, node)
   return {
@@ -337,12 +337,11 @@ const isIdle = (facts: PlanFacts, membership: Membership, resource: string, node
  * A new epoch voids all reports. A peer that has killed its workloads stays connected meanwhile if DRBD shows it as Secondary: a forced
  * disconnect would freeze the writer, and hide a skipped replica. A node that reads from that peer must have admitted it before.
  */
-function isInGrace(facts: PlanFacts, resource: Resource, node: NodeId): boolean {
-  const { state, learnedAtMs, nowMs } = facts
+function isInGrace({ state, ordered, learnedAtMs, nowMs }: PlanFacts, resource: Resource, node: NodeId): boolean {
   const { role, connections } = resource
   const connection = connections.find(({ peer }) => peer === node)
   if (connection === undefined || nowMs - learnedAtMs >= NEW_EPOCH_GRACE_MS) return false
-  const isAdmitted = wasAdmitted(facts, node)
+  const isAdmitted = ordered.has(node)
   // An interrupted handshake can leave DRBD stuck. A writer without data cannot have left the replica behind since it admitted it.
   if (connection.connectionState === 'Connecting')
     return isAdmitted && role === 'Primary' && readsFromPeers(resource) && !connections.some(isConnectedUpToDate)
@@ -357,7 +356,7 @@ function mayBeRead(facts: PlanFacts, membership: Membership, resource: Resource,
   if (!readsFromPeers(resource)) return true
   // This agent has admitted the replica, and every write since has gone to it. It stays the newest if its source loses its disk.
   const isWrittenTo = (peer: string, hasState = isConnectedUpToDate): boolean =>
-    resource.role === 'Primary' && wasAdmitted(facts, peer) && resource.connections.some((one) => one.peer === peer && hasState(one))
+    resource.role === 'Primary' && facts.ordered.has(peer) && resource.connections.some((one) => one.peer === peer && hasState(one))
   if (isWrittenTo(node)) return true
   // The resync of a target may have just ended, and a disconnect would then cost a full copy.
   if (isWrittenTo(node, isIncompletePeer) && facts.shown && mayStopReading(repairView(facts, membership, resource))) return true

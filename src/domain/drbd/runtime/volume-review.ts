@@ -149,7 +149,7 @@ export class VolumeReview {
     })
     const isAdmissible = (peer: string): boolean =>
       now !== undefined && fencedPeers(this.planFacts(volume), now, resource).isAdmissible(peer)
-    volume.admissions = nextAdmissions(volume.admissions, resource, (peer) => !isUnfenced(peer), isAdmissible)
+    volume.noteAdmissions(nextAdmissions(volume.admissions, resource, (peer) => !isUnfenced(peer), isAdmissible, nowMs))
     // Older formats cannot say that a disk is not ready.
     if (now === undefined || formatOf(now) < FORMAT_WITH_DISK_FLAGS) return
     const lastReportAtMs = (peer: string): number =>
