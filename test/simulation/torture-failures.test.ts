@@ -86,6 +86,18 @@ test.each([
   expect([down, site.harm([])]).toMatchObject([6, { down: 0, violations: [] }])
 })
 
+test('a VM that has lost its only sound replica stays suspended until an operator chooses the suspect one', async () => {
+  const site = await withSuspectsOnB1()
+  await site.wait(60_000)
+  await cutStorage(site, 'a2', 'a1', 4_000)
+  site.apply({ kind: 'storage', target: 'a1', how: 'disk-fails', vm: 5 })
+  await site.wait(20_000)
+  const before = site.writers[5]
+  const { isAccepted } = site.world.nodeByName.get('b1')?.storage?.runtime.useReplica('vm5', 'ada') ?? {}
+  await site.wait(10_000)
+  expect([before, isAccepted, site.writers[5]]).toEqual([undefined, true, 'a2'])
+})
+
 test('a VM reads a suspect replica just after an adjust', async () => {
   const site = await withSuspectsOnB1()
   const before = staleReaders(site)

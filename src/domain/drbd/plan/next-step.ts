@@ -19,7 +19,7 @@ import type { ShownResource } from '../adapter/show.ts'
 import { afterCut, planHold, waitingWriters } from './hold.ts'
 import { planNewGeneration } from './new-generation.ts'
 import { planPause } from './pauses.ts'
-import { planBitmapUuid, planCopy, planOwnReads, planReads, planReconnect, planRetry } from './repair.ts'
+import { planBitmapUuid, planCopy, planOwnReads, planReads, planReconnect, planResume, planRetry } from './repair.ts'
 import { readAtMsOf } from '../adapter/snapshot.ts'
 import type { SurvivorView } from './survivor-view.ts'
 import { doubtAboutData, planPromotion, planSurvivor } from './survivor.ts'
@@ -55,6 +55,7 @@ export function nextStep(facts: PlanFacts, snapshot: KnownDrbd, resource: Resour
   const repair =
     first ??
     planHold(resource, holdOf(facts, membership, resource), { memory: saved.memory, hasFirewall, firstReadAtMs, nowMs }) ??
+    (isFenced || saved.frozen?.isPaused === true || mayHaveLost(resource, snapshot) ? undefined : planResume(view)) ??
     // No VM waits for a fenced replica, so its resync may continue.
     (isFenced ? undefined : planConsistentSource(resource, saved.memory, nowMs)) ??
     planPromotedSource(resource, facts.promotedTargets) ??
@@ -92,8 +93,7 @@ interface Situation {
   readonly membership: Membership
   readonly resource: Resource
   readonly shown: ShownResource | undefined
-  readonly readAtMs: number
-  readonly cutAtMs: KnownDrbd['cutAtMs']
+  readonly snapshot: KnownDrbd
   /** This agent promoted the device for a leaving node, and nothing uses it. */
   readonly isTaken: boolean
 }
@@ -125,15 +125,7 @@ const AFTER_A_LOSS: readonly ((takeover: Takeover) => NextStep | undefined)[] = 
 function planUnfenced(facts: PlanFacts, membership: Membership, resource: Resource, snapshot: KnownDrbd): NextStep {
   const shown = named(snapshot.shown, resource.name)
   const isTaken = facts.saved.isTaken === true && !facts.isInUse()
-  const situation = {
-    facts,
-    membership,
-    resource,
-    shown,
-    readAtMs: readAtMsOf(snapshot, resource.name),
-    cutAtMs: snapshot.cutAtMs,
-    isTaken,
-  }
+  const situation = { facts, membership, resource, shown, snapshot, isTaken }
   // A node that shuts down is still connected, so its volumes look healthy.
   const help = helpLeavingPeer(situation)
   if (help !== undefined) return help
@@ -190,11 +182,15 @@ function thawWithoutTieBreaker(takeover: Takeover): NextStep | undefined {
   return thaw !== undefined ? whenSafe(takeover, thaw, resource.connections) : undefined
 }
 
-/** One cut can take several connections, and DRBD notices each by its own timer. Its events show a loss before a reading does. */
+/** DRBD's events show the loss of a replica before a reading does. */
+const mayHaveLost = ({ name, connections }: Resource, snapshot: KnownDrbd): boolean =>
+  connections.some((one) => hasDisk(one, 'UpToDate') && (snapshot.cutAtMs?.get(one.peer) ?? -Infinity) >= readAtMsOf(snapshot, name))
+
+/** One cut can take several connections, and DRBD notices each by its own timer. */
 function whenSafe(takeover: Takeover, resume: NextStep, connections: readonly Connection[]): NextStep {
-  const { facts, resource, shown, view, readAtMs, cutAtMs } = takeover
-  const mayBeLost = (one: Connection): boolean => hasDisk(one, 'UpToDate') && (cutAtMs?.get(one.peer) ?? -Infinity) >= readAtMs
-  return resource.connections.some(mayBeLost) ||
+  const { facts, resource, shown, view, snapshot } = takeover
+  const readAtMs = readAtMsOf(snapshot, resource.name)
+  return mayHaveLost(resource, snapshot) ||
     mayLoseMore({ ...resource, connections }, shown, view.memory, { firstReadAtMs: facts.firstReadAtMs, readAtMs })
     ? { kind: 'wait', reason: 'a peer is gone: waiting one ping timeout to see that the replicas still answer' }
     : resume

@@ -5,7 +5,7 @@ import { storageEntry } from '../../../../test/support/storage-entry.ts'
 import type { StorageEntry } from '../../../consensus/wire/storage-report.ts'
 import { commandLine } from '../commands.ts'
 import type { Resource } from '../model.ts'
-import { planCopy, planOwnReads, planReads, type RepairView } from './repair.ts'
+import { planCopy, planOwnReads, planReads, planResume, type RepairView } from './repair.ts'
 
 function shownOf(resource: Resource, unread: readonly string[] = [], quorum = 'off') {
   const [shown] = snapshotOf(resource).shown
@@ -299,4 +299,28 @@ test('a diskless node stops reading a suspect replica before it is promoted, but
 test('a diskless Secondary does not return to a suspect replica while the other one is away', () => {
   const resource = volumeWith({ a1: AWAY, b1: {} }, { disk: 'Diskless' })
   expect(planReads(viewOf('a2', resource, { shown: shownOf(resource, ['b1']), unread: new Set(['b1']) }), false)).toBeUndefined()
+})
+
+describe('a diskless writer that is suspended for lack of data', () => {
+  const SUSPENDED = { user: false, noData: true, fencing: false, quorum: false }
+  const writer = (own = {}) => volumeWith({ a1: AWAY, b1: {} }, { role: 'Primary', disk: 'Diskless', suspended: SUSPENDED, ...own })
+  const resume = (resource: Resource, change: Partial<RepairView> = {}) =>
+    planResume(viewOf('a2', resource, { suspects: new Map(), reportOf: () => [storageEntry('a2')], ...change }))?.command
+
+  test('resumes once it reads a replica that is not suspect', () => {
+    expect(resume(writer())).toEqual({ kind: 'resume-io', resource: 'pvc-1', minor: 1000 })
+  })
+
+  test.each([
+    ['that replica is suspect', writer(), { suspects: new Map([['b1', 'full']]) }],
+    ['its agent is silent', writer(), { reportOf: () => undefined }],
+    ['reads are still off', writer(), { shown: shownOf(writer(), ['b1']) }],
+    ['it is also frozen', writer({ suspended: { ...SUSPENDED, fencing: true } }), {}],
+    ['a snapshot has suspended it', writer({ suspended: { ...SUSPENDED, user: true } }), {}],
+    ['it lacks quorum', writer({ suspended: { ...SUSPENDED, quorum: true } }), {}],
+    ['it lost a peer during the reading', writer({ mayBeFrozen: true }), {}],
+    ['it has a disk', writer({ disk: 'Inconsistent' }), {}],
+  ])('stays suspended if %s', (_, resource, change) => {
+    expect(resume(resource, change)).toBeUndefined()
+  })
 })

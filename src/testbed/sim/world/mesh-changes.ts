@@ -4,6 +4,7 @@ import { beginGeneration, loseEnd, resyncSources, saveMarks } from './mesh-kerne
 import {
   absentReplicas,
   arePeers,
+  awaitsOutdatedReplica,
   closeMesh,
   endTo,
   hasDataAccess,
@@ -21,6 +22,7 @@ import {
   newMeshSide,
   openMesh,
   signal,
+  stateOf,
 } from './mesh.ts'
 import { contains, type Write } from './writes.ts'
 
@@ -87,6 +89,7 @@ export function runMeshCommand(mesh: Mesh, side: MeshSide, command: DrbdCommand,
       beginGeneration(mesh, side)
       side.isFrozen = false
       side.isSuspended = false
+      side.suspendedIn = undefined
       return true
     case 'quorum-off':
     case 'quorum-back':
@@ -129,6 +132,7 @@ function startGeneration(mesh: Mesh, side: MeshSide): void {
 
 function setReads(mesh: Mesh, side: MeshSide, end: MeshEnd, isOn: boolean): void {
   const isServed = side.hasNoReads === true || (side.isPrimary && hasDataAccess(mesh, side))
+  if (isOn && awaitsOutdatedReplica(mesh, side)) side.suspendedIn = stateOf(mesh, side)
   end.isUnread = !isOn
   side.hasNoReads = isServed && !hasDataAccess(mesh, side)
 }

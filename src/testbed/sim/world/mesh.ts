@@ -96,6 +96,8 @@ export interface MeshSide {
   isFrozenInVain: boolean
   /** `allow-remote-read=no` has taken its last readable replica. Unlike a change of state, that does not suspend it. */
   hasNoReads?: boolean
+  /** Reads were turned on while it was suspended for lack of data: its `stateOf` at that time. */
+  suspendedIn?: string | undefined
   /** DRBD thawed it although a peer is away: freeze mode does not hold for what it writes then. */
   isThawedAlone: boolean
   /** A write waits for a peer that does not answer. */
@@ -373,13 +375,19 @@ export const hasDataAccess = (mesh: Mesh, side: MeshSide): boolean =>
     (end) => end.connection === 'Connected' && !end.isUnread && (linkedPeer(mesh, side, end)?.disk ?? 'UpToDate') === 'UpToDate',
   )
 
-/** Freeze mode does not wait for an Outdated replica, but the writer is suspended if it reads no other. */
+export const stateOf = (mesh: Mesh, side: MeshSide): string =>
+  side.ends.map((end) => `${end.connection} ${end.losses} ${linkedPeer(mesh, side, end)?.disk}`).join()
+
+/**
+ * Freeze mode does not wait for an Outdated replica, but the writer is suspended if it reads no other. Seen on DRBD 9.3.3: that ends only at
+ * a change of state.
+ */
 export const awaitsOutdatedReplica = (mesh: Mesh, side: MeshSide): boolean =>
   mesh.hasReconnectRaces === true &&
   side.isPrimary &&
   side.hasNoReads !== true &&
   side.ends.some(({ isPeerOutdated, isLocked }) => isPeerOutdated && isLocked) &&
-  feedOf(mesh, side) === undefined
+  (feedOf(mesh, side) === undefined || (side.suspendedIn !== undefined && side.suspendedIn === stateOf(mesh, side)))
 
 /** A writer without a complete disk has noticed the loss of its last source, and a write hangs. */
 export const hasStrandedWrite = (mesh: Mesh, side: MeshSide): boolean =>
@@ -489,6 +497,7 @@ export function closeMesh(mesh: Mesh, node: number, reaches = (_peer: number): b
   side.isPrimary = side.mayMissGeneration = false
   side.isFrozen = false
   side.isHanging = false
+  side.suspendedIn = undefined
 }
 
 /** Whether a write would be acknowledged now. */
