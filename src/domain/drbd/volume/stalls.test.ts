@@ -104,6 +104,26 @@ test('a paused resync is reconnected if the one from another source waits withou
   expect([...blocked, stuckIn(from('no', 'no'), true)]).toEqual([['b1'], ['a1', 'b1'], [], []])
 })
 
+test('an Outdated source is reconnected if the target has a diskless writer, and an UpToDate source waits for its turn', () => {
+  const stuckIn = (change: Record<string, End> = {}) => {
+    const ends = {
+      a1: { replicationState: 'SyncTarget', peerDiskState: 'Outdated', ...change['a1'] },
+      b1: { replicationState: 'PausedSyncT', resyncSuspended: 'dependency', ...change['b1'] },
+      a2: change['a2'] ?? WRITER,
+    } as const
+    return [...nextStalls(new Map(), repairReading('b2', volumeWith(ends, { disk: 'Inconsistent' }))).keys()]
+  }
+  expect(stuckIn()).toEqual(['a1'])
+  const others = [
+    { a1: { peerDiskState: 'UpToDate' } },
+    { b1: { peerDiskState: 'Outdated' } },
+    { b1: { resyncSuspended: 'user' } },
+    { b1: AWAY },
+    { a2: AWAY },
+  ]
+  expect(others.flatMap(stuckIn)).toEqual([])
+})
+
 test('the source of an aborted resync is reconnected if the other one waits without a reason', () => {
   const reconnected = (resyncSuspended: string, b1: End = { peerDiskState: 'Inconsistent' }) => {
     const a1: End = { replicationState: 'PausedSyncT', resyncSuspended }

@@ -9,7 +9,9 @@ import {
   isDiskless,
   isDisklessPeer,
   isIn,
+  isWriterWithoutDisk,
   markedKib,
+  type Resource,
 } from '../model.ts'
 import { IDLE_RESYNC_MS, STALLED_AFTER_MS } from '../times.ts'
 import type { ResyncProgress } from './resync-progress.ts'
@@ -56,6 +58,21 @@ function blocksOtherSource(connection: Connection, { resource, hasResyncLimit }:
 }
 
 /**
+ * An Outdated source gets no writes, but DRBD 9.3.3 makes its reads wait for them. The target's writes to those blocks then hang too. After a
+ * reconnect, the resync continues from the other source.
+ */
+function isOutdatedSource(connection: Connection, { connections }: Resource): boolean {
+  const waitsForIt = (one: Connection): boolean =>
+    isIn(one, 'PausedSyncT') && hasDisk(one, 'UpToDate') && one.volumes.every(({ resyncSuspended }) => resyncSuspended === 'dependency')
+  return (
+    isIn(connection, 'SyncTarget') &&
+    hasDisk(connection, 'Outdated') &&
+    connections.some(isWriterWithoutDisk) &&
+    connections.some(waitsForIt)
+  )
+}
+
+/**
  * A diskless node takes its data generation from the first UpToDate replica that it meets. If that one is behind, the node calls each newer
  * replica Consistent until a handshake finds one UpToDate. No VM can open the newer data there before that.
  */
@@ -70,7 +87,8 @@ function isStuck(reading: StallReading, connection: Connection, resync: ResyncPr
   const { resource, isFenced, reportOf } = reading
   if (connection.connectionState !== 'Connected' || isDisklessPeer(connection)) return false
   if (isDiskless(resource)) return isMistrusted(connection, reading)
-  if (isIn(connection, 'WFBitMapT', 'WFBitMapS') || blocksOtherSource(connection, reading)) return true
+  if (isIn(connection, 'WFBitMapT', 'WFBitMapS') || blocksOtherSource(connection, reading) || isOutdatedSource(connection, resource))
+    return true
   const connected = resource.connections.filter(({ connectionState }) => connectionState === 'Connected')
   // A replica that cannot reach the writer stays incomplete after any resync, and a disk stays Consistent while a peer is away.
   const reachesWriter = isAllConnected(resource) || connected.some(({ peerRole }) => peerRole === 'Primary')
