@@ -90,3 +90,19 @@ test('a VM fails over after a short cut has made a returned replica without an a
   await site.wait(40_000)
   expect(site.harm(['a2'])).toMatchObject({ violations: [], down: 0 })
 })
+
+test('a maintenance closes no connection to the replicas of that room', async () => {
+  const volumes = [
+    ['a1', 'b1'],
+    ['a1', 'b2'],
+    ['a1', 'b1', 'b2'],
+  ].map((replicas) => ({ home: 'a2', replicas }))
+  const site = new Site({ nodesOfRooms: [2, 2], paths: 2, hasReconnectRaces: true, volumes })
+  await site.wait(10_000)
+  for (const isOn of [true, false]) {
+    for (const target of ['b1', 'b2']) site.apply({ kind: 'maintenance', target, isOn })
+    await site.wait(40_000)
+    expect(site.members.map(({ standing }) => standing === 'fenced')).toEqual([false, false, isOn, isOn])
+  }
+  expect([lossesOf(site), site.harm([]).violations]).toEqual([0, []])
+})

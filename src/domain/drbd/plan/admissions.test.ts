@@ -1,17 +1,18 @@
 import { describe, expect, test } from 'vitest'
-import { snapshotOf } from '../../../../test/support/drbd-node.ts'
+import { rebooted, restarted, snapshotOf } from '../../../../test/support/drbd-node.ts'
 import { AWAY, volumeWith, WRITER } from '../../../../test/support/repair-readings.ts'
 import { remembered } from '../../../../test/support/survivor-views.ts'
+import { NEW_VOLUME } from '../volume/saved-volume.ts'
 import { keptPeers, nextAdmissions, type RestartFacts } from './admissions.ts'
 
 const returned = volumeWith({ b1: {}, a2: WRITER })
-const ADMITTED = new Map([['b1', { losses: 0, atMs: 0 }]])
+const ADMITTED = new Map([['b1', { fence: 3, seen: { losses: 0, atMs: 0 } }]])
 
 /** On a1, long after its start. The agent of the fenced b1 has been silent since the time 0. */
 function isKept({ resource = returned, ...change }: Partial<RestartFacts> = {}): boolean {
   const [shown] = snapshotOf(resource).shown
-  const facts = { self: 'a1', fenced: new Set(['b1']), admissions: ADMITTED, isHeard: () => false, isTakeoverDue: () => false }
-  return keptPeers({ ...facts, resource, shown, memory: undefined, firstReadAtMs: -100_000, nowMs: 20_000, ...change }).includes('b1')
+  const facts = { self: 'a1', fenced: new Set(['b1']), admissions: ADMITTED, isHeard: () => false }
+  return keptPeers({ ...facts, resource, shown, memory: undefined, nowMs: 20_000, ...change }).includes('b1')
 }
 
 test('an admitted peer stays connected for a minute without its agent', () => {
@@ -26,11 +27,6 @@ test('a writer that is lost counts until its fence', () => {
     false,
     false,
   ])
-})
-
-test('a new agent waits five seconds for the reports, unless the takeover is still due', () => {
-  const after = (nowMs: number, change = {}) => isKept({ admissions: undefined, isHeard: () => true, firstReadAtMs: 0, nowMs, ...change })
-  expect([after(4_999), after(5_000), after(0, { isTakeoverDue: () => true })]).toEqual([true, false, false])
 })
 
 describe('an admitted peer without an agent stays connected for good', () => {
@@ -64,20 +60,32 @@ test.each([
   expect(isKept(change)).toBe(false)
 })
 
+const atMsAfter = (before, resource, { fence = 3, isAdmissible = false } = {}) =>
+  nextAdmissions(
+    before,
+    resource,
+    (peer) => (peer === 'b1' && fence > 0 ? fence : undefined),
+    () => isAdmissible,
+    7,
+  )?.get('b1')?.seen?.atMs
+
 test('an admission is renewed by the reports, and ends with its connection or its fence', () => {
-  const atMs = (before, resource, { isFenced = true, isAdmissible = false } = {}) =>
-    nextAdmissions(
-      before,
-      resource,
-      (peer) => isFenced && peer === 'b1',
-      () => isAdmissible,
-      7,
-    )?.get('b1')?.atMs
-  expect([atMs(ADMITTED, returned, { isAdmissible: true }), atMs(ADMITTED, returned)]).toEqual([7, 0])
+  expect([atMsAfter(ADMITTED, returned, { isAdmissible: true }), atMsAfter(ADMITTED, returned)]).toEqual([7, 0])
   expect([
-    atMs(undefined, returned),
-    atMs(ADMITTED, volumeWith({ b1: AWAY }), { isAdmissible: true }),
-    atMs(ADMITTED, volumeWith({ b1: { losses: 1 } })),
-    atMs(ADMITTED, returned, { isFenced: false }),
-  ]).toEqual([undefined, undefined, undefined, undefined])
+    atMsAfter(undefined, returned),
+    atMsAfter(ADMITTED, volumeWith({ b1: AWAY }), { isAdmissible: true }),
+    atMsAfter(ADMITTED, volumeWith({ b1: { losses: 1 } })),
+    atMsAfter(ADMITTED, returned, { fence: 0 }),
+    atMsAfter(ADMITTED, returned, { fence: 5 }),
+  ]).toEqual([undefined, undefined, undefined, undefined, undefined])
+})
+
+test('an admission outlives its agent, but not a boot or its fence', () => {
+  const saved = { ...NEW_VOLUME, admissions: ADMITTED }
+  const { admissions } = restarted(saved)
+  expect([atMsAfter(admissions, returned), atMsAfter(admissions, returned, { fence: 5 }), rebooted(saved).admissions]).toEqual([
+    7,
+    undefined,
+    undefined,
+  ])
 })

@@ -5,30 +5,27 @@
  */
 import type { ShownResource } from '../adapter/show.ts'
 import { type Connection, hasDisk, isConnectedUpToDate, isDiskless, type Resource } from '../model.ts'
-import { MAX_SILENT_ADMISSION_MS, NEW_EPOCH_GRACE_MS } from '../times.ts'
+import { MAX_SILENT_ADMISSION_MS } from '../times.ts'
 import { optionsOf } from '../volume/freeze-mode.ts'
 import type { ReplicaMemory } from '../volume/memory.ts'
+import type { Admission, SavedVolume } from '../volume/saved-volume.ts'
 
-/** By fenced peer: the loss counter of its connection, and when the reports last allowed that connection. Not saved. */
-export type Admissions = ReadonlyMap<string, { readonly losses: number | undefined; readonly atMs: number }>
-
-function admissionOf(admissions: Admissions | undefined, { peer, losses }: Connection) {
-  const known = admissions?.get(peer)
-  return known?.losses === losses ? known : undefined
-}
+type Admissions = SavedVolume['admissions']
 
 /** An admission ends with its connection or its fence. */
 export function nextAdmissions(
-  before: Admissions | undefined,
+  before: Admissions,
   { connections }: Resource,
-  isFenced: (peer: string) => boolean,
+  fenceOf: (peer: string) => number | undefined,
   isAdmissible: (peer: string) => boolean,
   nowMs: number,
-): Admissions | undefined {
-  const returned = connections.filter(({ peer, connectionState }) => connectionState === 'Connected' && isFenced(peer))
-  const admitted = returned.flatMap((one) => {
-    const admission = isAdmissible(one.peer) ? { losses: one.losses, atMs: nowMs } : admissionOf(before, one)
-    return admission ? [[one.peer, admission] as const] : []
+): Admissions {
+  const admitted = connections.flatMap(({ peer, connectionState, losses }): (readonly [string, Admission])[] => {
+    const [fence, known] = [fenceOf(peer), before?.get(peer)]
+    if (fence === undefined || connectionState !== 'Connected') return []
+    const isRestored = known?.fence === fence && known.seen === undefined
+    if (isRestored || isAdmissible(peer)) return [[peer, { fence, seen: { losses, atMs: nowMs } }]]
+    return known?.fence === fence && known.seen?.losses === losses ? [[peer, known]] : []
   })
   return admitted.length === 0 ? undefined : new Map(admitted)
 }
@@ -39,13 +36,9 @@ export interface RestartFacts {
   readonly shown: ShownResource | undefined
   readonly memory: ReplicaMemory | undefined
   readonly fenced: ReadonlySet<string>
-  readonly admissions: Admissions | undefined
+  readonly admissions: Admissions
   /** The peer states its kill, and reports the volume. */
   readonly isHeard: (peer: string) => boolean
-  /** This replica is current, and has not completed the takeover from that peer. */
-  readonly isTakeoverDue: (peer: string) => boolean
-  /** When this process first read DRBD. */
-  readonly firstReadAtMs: number
   readonly nowMs: number
 }
 
@@ -62,15 +55,14 @@ const isLastSource = (connection: Connection, resource: Resource): boolean =>
   (isDiskless(resource) ? resource.role === 'Primary' : hasDisk(resource, 'Outdated') || hasDisk(resource, 'Inconsistent')) &&
   !resource.connections.some((one) => one !== connection && isConnectedUpToDate(one))
 
-/** The fenced peers that stay connected although this agent has not heard them yet, or does not hear them at present. */
+/** The admitted peers that stay connected although this agent has not heard them yet, or does not hear them at present. */
 export function keptPeers(facts: RestartFacts): readonly string[] {
-  const { resource, shown, fenced, admissions, isHeard, isTakeoverDue, firstReadAtMs, nowMs } = facts
+  const { resource, shown, admissions, isHeard, nowMs } = facts
   const isKept = (one: Connection): boolean => {
-    if (!fenced.has(one.peer) || one.peerRole !== 'Secondary' || optionsOf(shown, one)?.allowTwoPrimaries !== false) return false
-    const isStarting = nowMs - firstReadAtMs < NEW_EPOCH_GRACE_MS && !isTakeoverDue(one.peer)
-    const admission = isHeard(one.peer) ? undefined : admissionOf(admissions, one)
-    if (isLastSource(one, resource)) return isStarting || admission !== undefined
-    return hasWriter(facts) && (isStarting || nowMs - (admission?.atMs ?? -Infinity) < MAX_SILENT_ADMISSION_MS)
+    const seen = admissions?.get(one.peer)?.seen
+    if (seen === undefined || seen.losses !== one.losses || isHeard(one.peer)) return false
+    if (one.peerRole !== 'Secondary' || optionsOf(shown, one)?.allowTwoPrimaries !== false) return false
+    return isLastSource(one, resource) || (hasWriter(facts) && nowMs - seen.atMs < MAX_SILENT_ADMISSION_MS)
   }
   return resource.connections.filter(isKept).map(({ peer }) => peer)
 }

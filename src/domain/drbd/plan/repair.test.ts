@@ -313,6 +313,7 @@ describe('a diskless writer that is suspended for lack of data', () => {
 
   test.each([
     ['that replica is suspect', writer(), { suspects: new Map([['b1', 'full']]) }],
+    ['its pending writes were sent only to another one', writer(), { late: new Set(['b1']) }],
     ['its agent is silent', writer(), { reportOf: () => undefined }],
     ['reads are still off', writer(), { shown: shownOf(writer(), ['b1']) }],
     ['it is also frozen', writer({ suspended: { ...SUSPENDED, fencing: true } }), {}],

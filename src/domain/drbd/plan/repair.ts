@@ -234,12 +234,12 @@ export function planReads(view: RepairView, isAboutToThaw: boolean): Run | undef
  * DRBD ends a suspension for lack of data only at a change of state, and turning reads on is none. That keeps a writer off a suspect
  * replica. It resumes once that replica is repaired or chosen.
  */
-export function planResume({ resource, shown, suspects, reportOf }: RepairView): Run | undefined {
+export function planResume({ resource, shown, suspects, late, reportOf }: RepairView): Run | undefined {
   const { name, role, suspended, volumes, connections, mayBeFrozen } = resource
   const lacksOnlyData = suspended.noData && !suspended.fencing && !suspended.user && !suspended.quorum && mayBeFrozen !== true
   if (role !== 'Primary' || !isDiskless(resource) || !lacksOnlyData || volumes[0] === undefined) return undefined
   const read = connections.filter((one) => isConnectedUpToDate(one) && optionsOf(shown, one)?.allowRemoteRead === true)
-  const isSound = ({ peer }: Connection): boolean => !suspects.has(peer) && reportOf(peer)?.[0]?.isOwnUpToDate === true
+  const isSound = ({ peer }: Connection): boolean => !suspects.has(peer) && !late.has(peer) && reportOf(peer)?.[0]?.isOwnUpToDate === true
   if (read.length === 0 || !read.every(isSound)) return undefined
   const command = { kind: 'resume-io', resource: name, minor: volumes[0].minor } as const
   return { kind: 'run', command, why: 'the writer was suspended for lack of data, and can read a replica again' }

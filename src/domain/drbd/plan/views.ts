@@ -2,12 +2,12 @@
 import { hasConsented } from '../../../consensus/protocol/consent.ts'
 import { formatOf } from '../../../consensus/protocol/formats.ts'
 import type { NodeId } from '../../../consensus/protocol/ids.ts'
-import { fencedNodes, type Member, memberOf, type Membership, memoize } from '../../../consensus/protocol/membership.ts'
+import { consentedNodes, fencedNodes, type Member, memberOf, type Membership, memoize } from '../../../consensus/protocol/membership.ts'
 import { nodeProof } from '../../../consensus/protocol/proof.ts'
 import { isKilling } from '../../../consensus/protocol/running.ts'
 import type { State } from '../../../consensus/protocol/state.ts'
 import { entriesFor, type Need, type StorageEntry, type StorageReports } from '../../../consensus/wire/storage-report.ts'
-import { type Admissions, keptPeers } from './admissions.ts'
+import { keptPeers } from './admissions.ts'
 import { type ConnectionView, targetState } from './connections.ts'
 import { optionsOf } from '../volume/freeze-mode.ts'
 import {
@@ -50,7 +50,6 @@ import {
   detachedPeers,
   FORMAT_WITH_VERDICTS,
   isFencedAlike,
-  isSettled,
   isStillCurrent,
   lastAcks,
 } from '../volume/saved-verdicts.ts'
@@ -86,7 +85,6 @@ export interface PlanFacts {
   readonly ordered: ReadonlySet<string>
   /** Whether the connection that this agent ordered has come up since, even if it is lost again. */
   readonly hasConnected?: (peer: string) => boolean
-  readonly admissions?: Admissions | undefined
   /** This agent has killed the volume's pods, and cannot wait until they close it. */
   readonly isKilled: boolean
   /** See consistent-source.ts. */
@@ -135,18 +133,16 @@ export function fencedPeers(facts: PlanFacts, membership: Membership, resource: 
 }
 
 export function connectionView(facts: PlanFacts, membership: Membership, resource: Resource): ConnectionView {
-  const { state, saved, shown, admissions, firstReadAtMs, nowMs } = facts
+  const { state, saved, shown, nowMs } = facts
   const { name } = resource
   const { members, fenced, unfenced } = namesOf(membership)
-  const { touched, memory, verdict } = saved
+  const { touched, memory, admissions } = saved
   const self = state.self.node
   const isFenced = fenced.has(self)
   const { level, isVerified } = state.process.containment
   const { killed, demoted, isAdmissible } = fencedPeers(facts, membership, resource)
   const isHeard = (peer: string): boolean => killed.includes(peer) && reportOn(facts, membership, name, peer) !== undefined
-  const isTakeoverDue = (peer: string): boolean => isStillCurrent(verdict, membership, self) && !isSettled(verdict, membership, peer)
-  const kept =
-    fenced.size === 0 ? [] : keptPeers({ self, resource, shown, memory, fenced, admissions, isHeard, isTakeoverDue, firstReadAtMs, nowMs })
+  const kept = admissions ? keptPeers({ self, resource, shown, memory, fenced, admissions, isHeard, nowMs }) : []
   const isUnreadable = (node: NodeId): boolean =>
     touched.has(node) && !facts.ordered.has(node) && isAway(resource, node) && !mayBeRead(facts, membership, resource, node)
   return {
@@ -154,7 +150,7 @@ export function connectionView(facts: PlanFacts, membership: Membership, resourc
     standing: isFenced ? (level === 'kill' && isVerified ? 'killed' : 'fenced') : 'unfenced',
     members,
     fenced,
-    rejoining: setOf([...kept, ...killed.filter((node) => isAdmissible(node) || isInGrace(facts, resource, node as NodeId))]),
+    rejoining: setOf([...kept, ...killed.filter((node) => isAdmissible(node) || isInGrace(facts, membership, resource, node as NodeId))]),
     confirmedSecondary: new Set([...demoted, ...unfenced]),
     unreadable: setOf(unfenced.filter(isUnreadable)),
     held: holdOf(facts, membership, resource),
@@ -337,7 +333,7 @@ const isIdle = (facts: PlanFacts, membership: Membership, resource: string, node
  * A new epoch voids all reports. A peer that has killed its workloads stays connected meanwhile if DRBD shows it as Secondary: a forced
  * disconnect would freeze the writer, and hide a skipped replica. A node that reads from that peer must have admitted it before.
  */
-function isInGrace({ state, ordered, learnedAtMs, nowMs }: PlanFacts, resource: Resource, node: NodeId): boolean {
+function isInGrace({ state, ordered, learnedAtMs, nowMs }: PlanFacts, membership: Membership, resource: Resource, node: NodeId): boolean {
   const { role, connections } = resource
   const connection = connections.find(({ peer }) => peer === node)
   if (connection === undefined || nowMs - learnedAtMs >= NEW_EPOCH_GRACE_MS) return false
@@ -346,7 +342,9 @@ function isInGrace({ state, ordered, learnedAtMs, nowMs }: PlanFacts, resource: 
   if (connection.connectionState === 'Connecting')
     return isAdmitted && role === 'Primary' && readsFromPeers(resource) && !connections.some(isConnectedUpToDate)
   const isSecondary = connection.connectionState === 'Connected' && connection.peerRole === 'Secondary'
-  return isSecondary && (!readsFromPeers(resource) || isAdmitted || leavingNodes(state, nowMs).has(node))
+  // A writer has left no replica behind when a maintenance begins.
+  const isWrittenTo = role === 'Primary' && consentedNodes(membership).has(node)
+  return isSecondary && (!readsFromPeers(resource) || isAdmitted || isWrittenTo || leavingNodes(state, nowMs).has(node))
 }
 
 const readsFromPeers = (resource: Resource): boolean => isDiskless(resource) || isDetached(resource)

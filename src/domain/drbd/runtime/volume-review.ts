@@ -27,6 +27,7 @@ import {
   isSettled,
   isStillCurrent,
   nextSavedVerdict,
+  presentFence,
 } from '../volume/saved-verdicts.ts'
 import { afterApproval, afterLostWrites, afterReading, isInDispute, mayTrustReplica } from '../volume/saved-volume.ts'
 import { currentReplicas, goodReplicas, type StorageFacts, storageProof } from '../site/storage-proof.ts'
@@ -147,9 +148,7 @@ export class VolumeReview {
       ownPriority: () => this.#options.priorities?.priorityOf(name) ?? 0,
       nowMs,
     })
-    const isAdmissible = (peer: string): boolean =>
-      now !== undefined && fencedPeers(this.planFacts(volume), now, resource).isAdmissible(peer)
-    volume.noteAdmissions(nextAdmissions(volume.admissions, resource, (peer) => !isUnfenced(peer), isAdmissible, nowMs))
+    if (now) this.#admit(volume, now)
     // Older formats cannot say that a disk is not ready.
     if (now === undefined || formatOf(now) < FORMAT_WITH_DISK_FLAGS) return
     const lastReportAtMs = (peer: string): number =>
@@ -288,7 +287,6 @@ export class VolumeReview {
       tried: volume.tried(nowMs()),
       ordered: volume.ordered,
       hasConnected: (peer) => volume.hasConnected(peer),
-      admissions: volume.admissions,
       promotedTargets: volume.promotedTargets,
       checkedPeers: volume.checkedPeers,
       isNewGenerationDue: volume.newGeneration?.isDue === true,
@@ -300,6 +298,16 @@ export class VolumeReview {
 
   mayRepair(): boolean {
     return this.#options.isRepairOn && this.#membership()?.fencingPausedBy === null
+  }
+
+  #admit(volume: UpVolume, membership: Membership): void {
+    const { resource, saved } = volume
+    const fenceOf = (peer: string) => presentFence(membership, peer)
+    const isAdmissible = (peer: string): boolean => fencedPeers(this.planFacts(volume), membership, resource).isAdmissible(peer)
+    const admissions = nextAdmissions(saved.admissions, resource, fenceOf, isAdmissible, this.#options.nowMs())
+    const keyOf = (all: typeof admissions): string => [...(all ?? [])].map(([peer, { fence }]) => `${peer} ${fence}`).join()
+    if (admissions !== saved.admissions) this.#options.volumes.change(volume, { admissions }, keyOf(admissions) !== keyOf(saved.admissions))
+    volume.noteAdmissions()
   }
 
   #membership(): Membership | undefined {

@@ -30,7 +30,7 @@ import type { KeptReplicas } from './state-file.ts'
 export const FORMAT_WITH_VERDICTS = 5
 
 /** The epoch of a node's present fence, if any. */
-const presentFence = (membership: Membership, node: string): number | undefined => {
+export const presentFence = (membership: Membership, node: string): number | undefined => {
   const member = memberOf(membership, node as NodeId)
   return member?.standing === 'fenced' ? member.lastFence : undefined
 }

@@ -19,6 +19,13 @@ export interface Approval {
   readonly fences: ReadonlyMap<string, number>
 }
 
+/** See ../plan/admissions.ts. */
+export interface Admission {
+  readonly fence: number
+  /** The loss counter of the connection, and when the reports last allowed it. Not saved, so a new agent counts from its first reading. */
+  readonly seen?: { readonly losses: number | undefined; readonly atMs: number }
+}
+
 /** Why another replica has nothing newer: it was connected, it was connected without a working disk, or the number of its fence. */
 export type Basis = 'connected' | 'detached' | number
 
@@ -44,6 +51,8 @@ export interface SavedVolume extends Accusations, UnsavedMarks {
   readonly isTaken?: boolean
   /** Peers that this node disconnected for a shutdown in this boot. */
   readonly left?: ReadonlySet<string> | undefined
+  /** The fenced peers whose present connection this node has allowed, in this boot. */
+  readonly admissions?: ReadonlyMap<string, Admission> | undefined
   /** Set while it is a Primary that waits for a replica. */
   readonly frozen?: FrozenWriter | undefined
   /** Set while this node's replica is suspect. */

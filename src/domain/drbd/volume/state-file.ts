@@ -125,6 +125,8 @@ export function parseKeptReplicas(value: unknown, boot: Boot): KeptReplicas {
   if (zeroMs === undefined) return { volumes, acked: new Map() }
   put('isTaken', Array.isArray(fields['taken']) ? fields['taken'].map((name) => [String(name), true] as const) : [])
   put('left', setsOf(fields['left'] ?? {}, 'left'))
+  for (const [name, fences] of epochsOfPeers(fields['admitted'], 'admitted'))
+    put('admissions', [[name, new Map([...fences].map(([peer, fence]) => [peer, { fence }]))]])
   put('frozen', frozenWritersOf(fields['frozen']))
   return { volumes, acked: acksOf(fields['acked'], zeroMs) }
 }
@@ -202,6 +204,10 @@ export function replicasAsJson({ volumes, acked }: KeptReplicas, boot: Boot): un
     quorum: objectOf(volumes, ({ formerQuorum }) => formerQuorum),
     taken: [...volumes].flatMap(([name, { isTaken }]) => (isTaken ? [name] : [])),
     left: objectOf(volumes, ({ left }) => left && [...left]),
+    ...unlessEmpty(
+      'admitted',
+      objectOf(volumes, ({ admissions }) => admissions && objectOf(admissions, ({ fence }) => fence)),
+    ),
     ...unlessEmpty(
       'frozen',
       objectOf(volumes, ({ frozen }) => frozen),
