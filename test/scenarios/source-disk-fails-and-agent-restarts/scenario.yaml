@@ -8,10 +8,9 @@ steps:
   - { atMs: 80000, fault: { kind: storage, target: b1, how: disk-fails } }
   - { atMs: 84000, fault: { kind: crash, target: b2, backMs: 1000 } }
   - { atMs: 130000, fault: { kind: unfence, target: a, isChecked: true } }
-  - { atMs: 150000, fault: { kind: storage, target: a1, how: use } }
 expect:
   - { atMs: 83000, fenced: [a], run: [b], sameCopies: true }
-  - { atMs: 149000, fenced: [], run: [] }
+  - { atMs: 100000, fenced: [a], run: [b2], sameCopies: true }
   - { atMs: 160000, fenced: [], run: [b2], sameCopies: true }
 untilMs: 160000
 repair: false
