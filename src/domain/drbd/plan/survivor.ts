@@ -215,7 +215,7 @@ function staysSuspended({ name, suspended }: Resource, causes: readonly ('noData
   if (found.length === 0) return undefined
   return {
     kind: 'blocked',
-    reason: `I/O stays suspended for ${found.join(', ')}, and roomfence resumes only what fencing has suspended`,
+    reason: `I/O stays suspended for ${found.join(', ')}, which the takeover does not end`,
     nextStep: `see roomfence volumes; after a failed snapshot, run: ROOMFENCE_NODE=NODE kubectl roomfence drbdadm resume-io ${name}`,
   }
 }
