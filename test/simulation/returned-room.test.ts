@@ -1,5 +1,7 @@
 /** Room b has returned from a fence, and its link fails again before its nodes vote. Each volume draws its own order of reconnects. */
 import { expect, test } from 'vitest'
+import { loseEnd } from '../../src/testbed/sim/world/mesh-kernel.ts'
+import { endTo, meshSideOn } from '../../src/testbed/sim/world/mesh.ts'
 import { Site } from '../bench/site-life/site.ts'
 
 const CUT = { kind: 'cut', from: 'a', to: 'b', isOneWay: false } as const
@@ -105,4 +107,19 @@ test('a maintenance closes no connection to the replicas of that room', async ()
     expect(site.members.map(({ standing }) => standing === 'fenced')).toEqual([false, false, isOn, isOn])
   }
   expect([lossesOf(site), site.harm([]).violations]).toEqual([0, []])
+})
+
+test('a diskless writer reopens a connection that DRBD has closed during a maintenance', async () => {
+  const site = new Site({ nodesOfRooms: [2, 2], paths: 2, volumes: [{ home: 'a2', replicas: ['a1', 'b1'] }] })
+  await site.wait(10_000)
+  for (const target of ['b1', 'b2']) site.apply({ kind: 'maintenance', target, isOn: true })
+  await site.wait(20_000)
+  const [mesh, { nodeByName }] = [site.world.volumes[0], site.world]
+  const writer = meshSideOn(mesh, nodeByName.get('a2').index)
+  const end = endTo(writer, nodeByName.get('b1').index)
+  loseEnd(mesh, writer, end, { frozen: () => undefined })
+  end.connection = 'StandAlone'
+  mesh.changes += 1
+  await site.wait(20_000)
+  expect([end.connection, site.harm([])]).toMatchObject(['Connected', { down: 0, violations: [] }])
 })

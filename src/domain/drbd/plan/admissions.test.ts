@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import { rebooted, restarted, snapshotOf } from '../../../../test/support/drbd-node.ts'
 import { AWAY, volumeWith, WRITER } from '../../../../test/support/repair-readings.ts'
+import { storageEntry } from '../../../../test/support/storage-entry.ts'
 import { remembered } from '../../../../test/support/survivor-views.ts'
 import { NEW_VOLUME } from '../volume/saved-volume.ts'
 import { keptPeers, nextAdmissions, type RestartFacts } from './admissions.ts'
@@ -11,13 +12,20 @@ const ADMITTED = new Map([['b1', { fence: 3, seen: { losses: 0, atMs: 0 } }]])
 /** On a1, long after its start. The agent of the fenced b1 has been silent since the time 0. */
 function isKept({ resource = returned, ...change }: Partial<RestartFacts> = {}): boolean {
   const [shown] = snapshotOf(resource).shown
-  const facts = { self: 'a1', fenced: new Set(['b1']), admissions: ADMITTED, isHeard: () => false }
+  const facts = { self: 'a1', fenced: new Set(['b1']), admissions: ADMITTED, isHeard: () => false, reportOf: () => undefined }
   return keptPeers({ ...facts, resource, shown, memory: undefined, nowMs: 20_000, ...change }).includes('b1')
 }
 
 test('an admitted peer stays connected for a minute without its agent', () => {
   const onWriter = { resource: volumeWith({ b1: {} }, { role: 'Primary' }) }
   expect([isKept(onWriter), isKept({ nowMs: 59_999 }), isKept({ nowMs: 60_000 })]).toEqual([true, true, false])
+})
+
+test('a writer keeps no replica that has lost the surviving one', () => {
+  const resource = volumeWith({ b1: {}, a2: {} }, { role: 'Primary', disk: 'Diskless' })
+  const beside = (isConnected: boolean) =>
+    isKept({ resource, reportOf: (peer) => (peer === 'a2' ? [storageEntry('b1', { isConnected })] : undefined) })
+  expect([beside(true), beside(false)]).toEqual([true, false])
 })
 
 test('a writer that is lost counts until its fence', () => {

@@ -3,6 +3,7 @@
  *
  * Each disconnect would stall the writer, and could make that replica suspect. DRBD itself keeps it Secondary beside another Primary.
  */
+import type { StorageEntry } from '../../../consensus/wire/storage-report.ts'
 import type { ShownResource } from '../adapter/show.ts'
 import { type Connection, hasDisk, isConnectedUpToDate, isDiskless, type Resource } from '../model.ts'
 import { MAX_SILENT_ADMISSION_MS } from '../times.ts'
@@ -39,6 +40,7 @@ export interface RestartFacts {
   readonly admissions: Admissions
   /** The peer states its kill, and reports the volume. */
   readonly isHeard: (peer: string) => boolean
+  readonly reportOf: (peer: string) => readonly StorageEntry[] | undefined
   readonly nowMs: number
 }
 
@@ -55,6 +57,10 @@ const isLastSource = (connection: Connection, resource: Resource): boolean =>
   (isDiskless(resource) ? resource.role === 'Primary' : hasDisk(resource, 'Outdated') || hasDisk(resource, 'Inconsistent')) &&
   !resource.connections.some((one) => one !== connection && isConnectedUpToDate(one))
 
+/** DRBD can call its half-finished copy UpToDate if it reaches the writer without its source. */
+const isApart = ({ resource, reportOf }: RestartFacts, peer: string): boolean =>
+  resource.connections.some((one) => isConnectedUpToDate(one) && reportOf(one.peer)?.some((end) => end.peer === peer && !end.isConnected))
+
 /** The admitted peers that stay connected although this agent has not heard them yet, or does not hear them at present. */
 export function keptPeers(facts: RestartFacts): readonly string[] {
   const { resource, shown, admissions, isHeard, nowMs } = facts
@@ -62,7 +68,7 @@ export function keptPeers(facts: RestartFacts): readonly string[] {
     const seen = admissions?.get(one.peer)?.seen
     if (seen === undefined || seen.losses !== one.losses || isHeard(one.peer)) return false
     if (one.peerRole !== 'Secondary' || optionsOf(shown, one)?.allowTwoPrimaries !== false) return false
-    return isLastSource(one, resource) || (hasWriter(facts) && nowMs - seen.atMs < MAX_SILENT_ADMISSION_MS)
+    return isLastSource(one, resource) || (hasWriter(facts) && !isApart(facts, one.peer) && nowMs - seen.atMs < MAX_SILENT_ADMISSION_MS)
   }
   return resource.connections.filter(isKept).map(({ peer }) => peer)
 }

@@ -141,8 +141,9 @@ export function connectionView(facts: PlanFacts, membership: Membership, resourc
   const isFenced = fenced.has(self)
   const { level, isVerified } = state.process.containment
   const { killed, demoted, isAdmissible } = fencedPeers(facts, membership, resource)
-  const isHeard = (peer: string): boolean => killed.includes(peer) && reportOn(facts, membership, name, peer) !== undefined
-  const kept = admissions ? keptPeers({ self, resource, shown, memory, fenced, admissions, isHeard, nowMs }) : []
+  const reportOf = (peer: string) => reportOn(facts, membership, name, peer)
+  const isHeard = (peer: string): boolean => killed.includes(peer) && reportOf(peer) !== undefined
+  const kept = admissions ? keptPeers({ self, resource, shown, memory, fenced, admissions, isHeard, reportOf, nowMs }) : []
   const isUnreadable = (node: NodeId): boolean =>
     touched.has(node) && !facts.ordered.has(node) && isAway(resource, node) && !mayBeRead(facts, membership, resource, node)
   return {

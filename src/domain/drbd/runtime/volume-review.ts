@@ -11,7 +11,7 @@ import { type FreezeJudgement, isFreezing, judgeFreezeMode } from '../volume/fre
 import { frozenWriter } from '../volume/frozen-writers.ts'
 import { nextHeldWrite } from '../volume/hanging-writes.ts'
 import { isSameMemory, remember } from '../volume/memory.ts'
-import { type Connection, isAllConnected, isSameData, resyncTargets } from '../model.ts'
+import { type Connection, isAllConnected, isDiskless, isSameData, resyncTargets } from '../model.ts'
 import { keepStatements, steadyAfter } from '../volume/freeze-statements.ts'
 import { nextMigrationTarget, type OtherPrimary } from '../volume/migration-target.ts'
 import { nextKill } from '../volume/pending-writes.ts'
@@ -303,10 +303,16 @@ export class VolumeReview {
   #admit(volume: UpVolume, membership: Membership): void {
     const { resource, saved } = volume
     const fenceOf = (peer: string) => presentFence(membership, peer)
-    const isAdmissible = (peer: string): boolean => fencedPeers(this.planFacts(volume), membership, resource).isAdmissible(peer)
+    // A fenced node does not check whether a replica may be read.
+    const isUnchecked = isDiskless(resource) && fenceOf(this.#self) !== undefined
+    const isAdmissible = (peer: string): boolean =>
+      !isUnchecked && fencedPeers(this.planFacts(volume), membership, resource).isAdmissible(peer)
     const admissions = nextAdmissions(saved.admissions, resource, fenceOf, isAdmissible, this.#options.nowMs())
     const keyOf = (all: typeof admissions): string => [...(all ?? [])].map(([peer, { fence }]) => `${peer} ${fence}`).join()
     if (admissions !== saved.admissions) this.#options.volumes.change(volume, { admissions }, keyOf(admissions) !== keyOf(saved.admissions))
+    // A maintenance admits a replica without a disconnect. The agent must still reopen that connection if DRBD closes it.
+    const untouched = isDiskless(resource) ? [...(admissions?.keys() ?? [])].filter((peer) => !saved.touched.has(peer)) : []
+    if (untouched.length > 0) this.#options.volumes.change(volume, { touched: new Set([...saved.touched, ...untouched]) })
     volume.noteAdmissions()
   }
 

@@ -39,7 +39,7 @@ export interface SavedVolume extends Accusations, UnsavedMarks {
   readonly memory?: ReplicaMemory | undefined
   readonly verdict?: SavedVerdict | undefined
   readonly approval?: Approval | undefined
-  /** Peers that this agent has disconnected or unlocked. */
+  /** Peers that this agent has disconnected or unlocked, or has admitted on a diskless node. */
   readonly touched: ReadonlySet<string>
   /** The peers among them whose freeze mode it turned off. */
   readonly unlocked: ReadonlySet<string>
