@@ -101,6 +101,8 @@ test('a maintenance closes no connection to the replicas of that room', async ()
   ].map((replicas) => ({ home: 'a2', replicas }))
   const site = new Site({ nodesOfRooms: [2, 2], paths: 2, hasReconnectRaces: true, volumes })
   await site.wait(10_000)
+  // The writer learns of the fence before it has the survivor's next report.
+  site.apply({ kind: 'degrade', from: 'a1', to: 'a2', loss: 0, delayMs: 200, jitterMs: 0, duplicate: 0 })
   for (const isOn of [true, false]) {
     for (const target of ['b1', 'b2']) site.apply({ kind: 'maintenance', target, isOn })
     await site.wait(40_000)
