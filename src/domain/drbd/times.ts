@@ -49,7 +49,7 @@ export const MAX_GENERATION_WAIT_MS = 10_000
 /** How long a fenced replica waits for a newer one whose agent is back. It gets no resync meanwhile. Not measured against LINSTOR's start after a boot. */
 export const MAX_SOURCE_WAIT_MS = 240_000
 
-/** How long a returned replica stays connected without its agent. More than the replacement of a pod; a further cut can make it the only source meanwhile. */
+/** How long a returned replica stays connected without its agent. Meant to outlast the replacement of a pod, which was not measured; a further cut can make it the only source meanwhile. */
 export const MAX_SILENT_ADMISSION_MS = 60_000
 
 /** How long a writer waits for a replica that is back. At least DRBD's default `connect-int`; the VM stays frozen meanwhile. */

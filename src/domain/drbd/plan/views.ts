@@ -332,7 +332,8 @@ const isIdle = (facts: PlanFacts, membership: Membership, resource: string, node
 
 /**
  * A new epoch voids all reports. A peer that has killed its workloads stays connected meanwhile if DRBD shows it as Secondary: a forced
- * disconnect would freeze the writer, and hide a skipped replica. A node that reads from that peer must have admitted it before.
+ * disconnect would freeze the writer, and hide a skipped replica. A node that reads from that peer must have admitted it before,
+ * unless that peer has consented to its fence.
  */
 function isInGrace({ state, ordered, learnedAtMs, nowMs }: PlanFacts, membership: Membership, resource: Resource, node: NodeId): boolean {
   const { role, connections } = resource
@@ -344,8 +345,8 @@ function isInGrace({ state, ordered, learnedAtMs, nowMs }: PlanFacts, membership
     return isAdmitted && role === 'Primary' && readsFromPeers(resource) && !connections.some(isConnectedUpToDate)
   const isSecondary = connection.connectionState === 'Connected' && connection.peerRole === 'Secondary'
   // A writer has left no replica behind when a maintenance begins.
-  const isWrittenTo = role === 'Primary' && consentedNodes(membership).has(node)
-  return isSecondary && (!readsFromPeers(resource) || isAdmitted || isWrittenTo || leavingNodes(state, nowMs).has(node))
+  const isConsented = role === 'Primary' && consentedNodes(membership).has(node)
+  return isSecondary && (!readsFromPeers(resource) || isAdmitted || isConsented || leavingNodes(state, nowMs).has(node))
 }
 
 const readsFromPeers = (resource: Resource): boolean => isDiskless(resource) || isDetached(resource)
