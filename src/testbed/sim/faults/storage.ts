@@ -136,6 +136,7 @@ export function repairStorage(world: World): void {
     for (const side of mesh.sides.filter(({ part }) => part === 'replica')) {
       const isBehind = isBehindUnseen(mesh, side)
       if (isBehind) world.count('operator: copied a replica that was behind')
-      if (isBehind || (side.disk === 'Diskless' && !isLeftFailed(world, mesh))) copyAnew(mesh, side.node, world.timeline.nowMs)
+      if (isBehind) copyAnew(mesh, side.node, world.timeline.nowMs)
+      else if (side.disk === 'Diskless' && !isLeftFailed(world, mesh)) replaceDisk(mesh, side, world.timeline.nowMs)
     }
 }

@@ -194,6 +194,7 @@ function connectionOf(world: World, mesh: Mesh, side: MeshSide, end: MeshEnd, ea
 
 function replicationOf(side: MeshSide, peer: MeshSide | undefined, isPaused: boolean): PeerVolume['replicationState'] {
   if (!peer) return 'Off'
+  if (side.isLeftOutdated === true && endTo(peer, side.node)?.owesReconciliation === 'alone') return 'WFBitMapT'
   if (side.disk === 'Inconsistent' && peer.disk === 'UpToDate') return isPaused || hasBlockedTurn(side) ? 'PausedSyncT' : 'SyncTarget'
   if (peer.disk !== 'Inconsistent' || side.disk !== 'UpToDate') return 'Established'
   // A target takes one source at a time.

@@ -1,6 +1,6 @@
 /** External changes to a DRBD volume: commands, reboots, disk failures and LINSTOR. */
 import type { DrbdCommand } from '../../../domain/drbd/commands.ts'
-import { beginGeneration, loseEnd, resyncSources, saveMarks } from './mesh-kernel.ts'
+import { beginGeneration, loseEnd, loseMarks, resyncSources, saveMarks } from './mesh-kernel.ts'
 import {
   absentReplicas,
   arePeers,
@@ -87,6 +87,8 @@ export function runMeshCommand(mesh: Mesh, side: MeshSide, command: DrbdCommand,
       return true
     case 'resume-io':
       beginGeneration(mesh, side)
+      // Seen on DRBD 9.3.3: the write fails if the writer has lost every disk.
+      if (side.disk === 'Diskless' && absentReplicas(mesh, side).length === side.ends.length) side.isHanging = false
       side.isFrozen = false
       side.isSuspended = false
       side.suspendedIn = undefined
@@ -175,10 +177,7 @@ export function rebootMesh(mesh: Mesh, node: number): boolean {
     const peer = meshSideOn(mesh, end.peer)
     // A crashed writer resyncs its activity log at the next connection.
     if (end.isSkipped && peer) peer.claim = generationAt(peer.claim, peer.head?.depth ?? 0)
-    // The model has one gap for each replica, so it loses marks only where no other replica keeps them.
-    const keepsMarks = (one: MeshSide, other = endTo(one, end.peer)): boolean =>
-      one !== side && other !== undefined && other.marks > 0 && (one.isUp || other.hasUnsavedMarks !== true)
-    if (end.hasUnsavedMarks === true && peer && !mesh.sides.some((one) => keepsMarks(one))) peer.isGapUnmarked = true
+    if (end.hasUnsavedMarks === true && peer) loseMarks(mesh, side, peer)
     end.isSkipped = false
     end.isBlocked = false
     end.isPaused = false

@@ -65,7 +65,7 @@ export function turnMesh(mesh: Mesh, events: MeshEvents): void {
       side.isAsking = false
       mesh.changes += 1
     }
-    for (const end of side.ends) if (end.owesReconciliation === true) settleSource(mesh, side, end)
+    for (const end of side.ends) if (end.owesReconciliation !== undefined) settleSource(mesh, side, end)
     if (side.hasNoReads === true && (!side.isPrimary || hasDataAccess(mesh, side))) side.hasNoReads = false
     const isWhole = side.ends.every((end) => end.connection === 'Connected' || !end.isLocked || end.isPeerOutdated)
     if (isWhole) side.isThawedAlone = false
@@ -87,8 +87,9 @@ function adoptGeneration(mesh: Mesh, side: MeshSide): void {
 }
 
 function settleSource(mesh: Mesh, side: MeshSide, end: MeshEnd): void {
-  if (end.connection === 'Connected' && end.isPeerIncomplete && !linkedPeers(mesh, side).some(({ isPrimary }) => isPrimary)) return
-  end.owesReconciliation = false
+  const isOwed = end.connection === 'Connected' && (end.isPeerIncomplete || end.owesReconciliation === 'alone')
+  if (isOwed && !linkedPeers(mesh, side).some(({ isPrimary }) => isPrimary)) return
+  end.owesReconciliation = undefined
   mesh.changes += 1
 }
 
@@ -174,7 +175,8 @@ function loseWriter(mesh: Mesh, side: MeshSide, writer: MeshSide | undefined): v
   const wasBusy = mesh.hasReconnectRaces === true && side.part === 'replica' && writer?.part !== 'replica' && writer?.hasWritten !== false
   if (wasBusy || side.unsharedWrite === 'marked') for (const end of absentReplicas(mesh, side)) end.marks ||= 1
   const isSource = side.disk === 'UpToDate' && !side.isPrimary
-  for (const end of side.ends) end.owesReconciliation = isSource && end.connection === 'Connected' && end.isPeerIncomplete
+  for (const end of side.ends)
+    end.owesReconciliation = isSource && end.connection === 'Connected' && end.isPeerIncomplete ? 'as a source' : undefined
   for (const peer of linkedPeers(mesh, side)) {
     if (peer.disk === 'Diskless' || side.disk === 'Diskless') continue
     signal(mesh, peer, 'disturbed')
@@ -182,8 +184,24 @@ function loseWriter(mesh: Mesh, side: MeshSide, writer: MeshSide | undefined): v
     const isCrash = mesh.hasReconnectRaces === true && writer?.isUp === false && writer.part !== 'replica'
     const behind = [side, peer].find((one) => isCrash && isOverwritten(one, one === side ? peer : side))
     if (behind) Object.assign(behind, { disk: 'Inconsistent', syncSource: (behind === side ? peer : side).node, syncedAtMs: 0 })
-    else clearMarks(side, peer)
+    else clearMarks(mesh, side, peer)
+    if (mesh.hasReconnectRaces === true && writer?.disk === 'Diskless') reconcileAlone(side, peer, writer)
   }
+}
+
+/**
+ * Seen on DRBD 9.3.3: a replica that loses the writer waits until its peer has done so too, even if that happened before. If it has got
+ * writes that hung, the peer outdates itself for a resync of those, which never begins.
+ */
+function reconcileAlone(side: MeshSide, peer: MeshSide, writer: MeshSide): void {
+  const [own, back] = [endTo(side, peer.node), endTo(peer, side.node)]
+  if (!own || !back) return
+  own.hasLostWriterFirst = endTo(peer, writer.node)?.connection === 'Connected'
+  const isAlone = !own.hasLostWriterFirst && back.hasLostWriterFirst !== true
+  back.hasLostWriterFirst = false
+  if (!isAlone || side.disk !== 'UpToDate' || peer.disk !== 'UpToDate') return
+  own.owesReconciliation = 'alone'
+  if (writer.isHanging) Object.assign(peer, { disk: 'Outdated', isLeftOutdated: true })
 }
 
 /** Seen on DRBD 9.3.3: it copies the marked blocks from the replica that got the crashed writer's last write, even if that lacks them. */
@@ -198,8 +216,16 @@ export function saveMarks({ ends }: MeshSide): void {
   for (const end of ends) end.hasUnsavedMarks = false
 }
 
-function clearMarks(a: MeshSide, b: MeshSide): void {
-  for (const side of [a, b]) if (hasGap(side)) side.isGapUnmarked = true
+/** The model has one gap for each replica, so that stays marked as long as any other replica keeps marks for it. */
+export function loseMarks(mesh: Mesh, side: MeshSide, peer: MeshSide): void {
+  const keepsMarks = (one: MeshSide, end = endTo(one, peer.node)): boolean =>
+    end !== undefined && end.marks > 0 && (one.isUp || end.hasUnsavedMarks !== true)
+  peer.unmarkedAt = [...(peer.unmarkedAt ?? []), side.node]
+  if (!mesh.sides.some((one) => !peer.unmarkedAt?.includes(one.node) && keepsMarks(one))) peer.isGapUnmarked = true
+}
+
+function clearMarks(mesh: Mesh, a: MeshSide, b: MeshSide): void {
+  for (const side of [a, b]) if (hasGap(side)) loseMarks(mesh, side === a ? b : a, side)
   if (!a.unsharedWrite || !b.unsharedWrite) for (const side of [a, b]) side.unsharedWrite &&= 'unmarked'
   for (const end of [endTo(a, b.node), endTo(b, a.node)]) if (end) end.marks = 0
 }
@@ -233,6 +259,7 @@ function meet(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): void {
   if (!atB.isPeerOutdated) meetAsWriter(mesh, b, a)
   for (const side of [a, b]) side.isLeftOutdated = side.hasJustLostWriter = false
   for (const side of [a, b]) saveMarks(side)
+  for (const end of [...a.ends, ...b.ends]) end.hasLostWriterFirst = false
   if (isOfDisks) for (const side of [a, b]) reconcile(mesh, side, side === a ? b : a, events)
   for (const side of [a, b]) takeOldSource(mesh, side, side === a ? b : a, events)
   for (const side of [a, b]) keepGeneration(mesh, side)
@@ -247,7 +274,7 @@ function meet(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): void {
     end.isFragile = false
     end.hasMissedGeneration = false
     end.keepsTurn = false
-    end.owesReconciliation = false
+    end.owesReconciliation = undefined
     end.splitAtMs = Infinity
     end.isGivenUpBy = undefined
   }
@@ -450,8 +477,8 @@ function joinDisks(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): bo
   // Two resync targets keep their marks for the source.
   if (target === undefined && a.disk === 'Inconsistent') return true
   if (target === undefined) {
-    for (const side of [a, b]) if (hasGap(side)) side.isGapHidden = true
-    clearMarks(a, b)
+    clearMarks(mesh, a, b)
+    for (const side of [a, b]) if (hasGap(side) && side.isGapUnmarked === true) side.isGapHidden = true
     return true
   }
   if (target.isPrimary && target.isHanging && (target.disk !== 'Inconsistent' || hasDoomedWrite(mesh, target))) {
@@ -565,7 +592,8 @@ function reviewDisk(mesh: Mesh, side: MeshSide, events: MeshEvents): void {
 /** A resync copies only what is marked, so a hidden gap survives all but a full one. It also copies the source's gap. */
 function copyMarked(side: MeshSide, source: MeshSide): void {
   const { head } = source
-  const hasOldGap = (side.isGapHidden || side.isGapUnmarked === true) && side.head !== undefined && contains(source.claim, side.claim)
+  const isUnmarked = side.isGapUnmarked === true || (hasGap(side) && side.unmarkedAt?.includes(source.node) === true)
+  const hasOldGap = (side.isGapHidden || isUnmarked) && side.head !== undefined && contains(source.claim, side.claim)
   const keepsGap = hasOldGap || side.isCutShort === true
   side.isCutShort = false
   if (!keepsGap) {
@@ -573,7 +601,7 @@ function copyMarked(side: MeshSide, source: MeshSide): void {
     side.missedAtMs = source.missedAtMs
   } else if (head && head.depth > (side.head?.depth ?? 0)) side.head = { depth: head.depth, before: side.head, of: head.of ?? head }
   side.isGapHidden = keepsGap || source.isGapHidden || hasGap(source)
-  side.isGapUnmarked = false
+  side.isGapUnmarked = side.unmarkedAt = undefined
   if (side.unsharedWrite !== 'unmarked') side.unsharedWrite = undefined
   side.claim = source.claim
   side.resyncs += 1

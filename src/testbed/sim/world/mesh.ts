@@ -37,8 +37,10 @@ export interface MeshEnd {
   hasUnsavedMarks?: boolean
   /** A Consistent source was promoted during its resync to the peer. DRBD closes the connection when the peer's role changes. */
   isFragile?: boolean
-  /** This replica lost a Primary while it was a resync source of the peer. See `staysConsistent`. */
-  owesReconciliation?: boolean
+  /** This replica lost a Primary while it was a resync source of the peer, or the peer did not have that Primary. See `staysConsistent`. */
+  owesReconciliation?: 'as a source' | 'alone' | undefined
+  /** This replica lost a Primary that the peer still had. */
+  hasLostWriterFirst?: boolean
   /** A write was acknowledged here since the peer was last connected and UpToDate. */
   isPassedOver: boolean
   signals: PeerSignals
@@ -75,7 +77,9 @@ export interface MeshSide {
   /** It lacks writes and has reconnected since, so the gap is invisible. */
   isGapHidden: boolean
   /** DRBD has erased the marks of its gap, so only a full copy closes it. */
-  isGapUnmarked?: boolean
+  isGapUnmarked?: boolean | undefined
+  /** The replicas that have lost those marks, although another may keep them. */
+  unmarkedAt?: readonly number[] | undefined
   /** It has a write that was never acknowledged, and that another replica lacks. Once `unmarked`, only a full copy undoes that. */
   unsharedWrite?: 'marked' | 'unmarked' | undefined
   /** When it first missed a write of its own generation. A resync ends that. */
@@ -438,9 +442,9 @@ function isPrimaryInReach(mesh: Mesh, side: MeshSide): boolean {
   return near.some((peer) => peer.isPrimary || linkedPeers(mesh, peer).some((far) => far !== side && far.isPrimary))
 }
 
-/** Seen on DRBD 9.3.3: such a source shows its disk as Consistent until the resync stops, or a Primary connects. */
+/** Seen on DRBD 9.3.3: such a replica shows its disk as Consistent until that resync or connection ends, or a Primary connects. */
 export const staysConsistent = (side: MeshSide | undefined): boolean =>
-  side?.disk === 'UpToDate' && side.ends.some(({ owesReconciliation }) => owesReconciliation)
+  side?.disk === 'UpToDate' && side.ends.some(({ owesReconciliation }) => owesReconciliation !== undefined)
 
 /** Whether DRBD allows opening the volume for writing. */
 export function mayOpenMesh(mesh: Mesh, node: number): boolean {
@@ -519,6 +523,7 @@ export function writeToMesh(mesh: Mesh, node: number, { passes, isLostFor, nowMs
   const side = meshSideOn(mesh, node)
   if (!side?.isPrimary || side.isFrozen || side.isSuspended || !hasQuorum(mesh, side) || awaitsConfirmation(mesh, side)) return false
   if (awaitsOutdatedReplica(mesh, side)) return false
+  for (const one of mesh.sides) if (one.head === side.claim) one.isGapUnmarked = one.unmarkedAt = undefined
   let skipped: MeshSide[] = []
   let mirrors: MeshSide[] = []
   for (const end of side.ends) {
@@ -528,6 +533,7 @@ export function writeToMesh(mesh: Mesh, node: number, { passes, isLostFor, nowMs
       if (!side.isHanging) {
         for (const one of mesh.sides) one.hasHangingWrite = one.isUp && passes(node, one.node)
         side.hangsAt = side.ends.filter(({ connection }) => connection === 'Connected').map((one) => one.peer)
+        if (side.disk !== 'UpToDate') side.mirrors = side.hangsAt.filter((one) => looksUpToDate(meshSideOn(mesh, one)))
       }
       side.isHanging = true
       side.isHangingOnTarget = side.disk === 'Inconsistent'
