@@ -100,6 +100,20 @@ test.each([
   expect(site.harm([])).toMatchObject({ violations: [], down: 0, killed: 0, copiedKib: 0 })
 })
 
+test('no replica is outdated if a flap lets the writer reach only one of two for a moment', async () => {
+  const site = await siteOf()
+  cutStorage(site, 'b2', ['a1', 'b1'])
+  await site.wait(3_000)
+  site.apply({ kind: 'heal', between: ['b2', 'b1'] })
+  await site.wait(4_000)
+  cutStorage(site, 'b2', ['b1'])
+  await site.wait(3_000)
+  site.apply({ kind: 'heal' })
+  await site.wait(5_000)
+  expect([new Set(site.world.volumes.map(risesOf)), site.suspects]).toEqual([new Set([0]), []])
+  expect(site.harm([])).toMatchObject({ violations: [], down: 0, killed: 0, copiedKib: 0 })
+})
+
 test('a replica that dies while the writer loses and regains another is not read before its repair', async () => {
   const site = await siteOf({ nodesOfRooms: [3, 3], volumes: [{ home: 'b2', replicas: ['a1', 'a2', 'b1'] }] })
   site.apply({ kind: 'power-off', target: 'a2' })

@@ -84,7 +84,7 @@ test.each<[string, Partial<HoldFacts>]>([
   ['the other replica is still connected', { resource: cutOff({}, { a1: {} }) }],
   ['the disk is Outdated', { resource: cutOff({ disk: 'Outdated' }) }],
   ['the time limit has passed', { nowMs: 1_000 + MAX_HOLD_MS }],
-  ['any node has been fenced since', { lastFence: 4 }],
+  ['a node of the volume has been fenced since', { lastFence: 4 }],
   ['the peers are fenced', { isUnfenced: () => false }],
   ['the node has booted since', { memory: rebooted({ ...NEW_VOLUME, memory: memoryAt(1_000) }).memory }],
   ['the diskless node was not writing', { memory: remembered(['a1', 'a2'], { lostAtMs: 1_000 }) }],
@@ -112,7 +112,7 @@ test.each([
   expect([...heldPeers({ ...facts, refusals, reportOf: () => ({ ends, receivedAtMs: 2_000 }) })]).toEqual(held)
 })
 
-describe('one of three replicas that is still connected to a1', () => {
+describe('a replica that is still connected to a1', () => {
   const ofThree = (ends: Readonly<Record<string, End>> = {}) =>
     cutOff({}, { a1: {}, a3: { ...AWAY, connectionState: 'StandAlone' }, ...ends })
   const shown = snapshotOf(ofThree({ b2: WRITER }), 'a3').shown[0]
@@ -156,7 +156,6 @@ describe('one of three replicas that is still connected to a1', () => {
     ['the writer has stopped', heard(false)],
     ['the time limit has passed', { nowMs: 1_000 + MAX_WRITER_WAIT_MS }],
     ['there is no firewall', { hasFirewall: false }],
-    ['there is no third replica', { resource: cutOff({}, { a1: {} }) }],
     ['a1 is being resynced', { resource: ofThree({ a1: { peerDiskState: 'Inconsistent' } }) }],
     ['a resync target is lost', { resource: ofThree({ a3: { ...AWAY, peerDiskState: 'Inconsistent' } }) }],
     ['a tie-breaker is connected', { resource: ofThree({ b2: { ...WRITER, peerRole: 'Secondary' } }) }],

@@ -3,7 +3,7 @@
  *
  *   this node is            it keeps out          because otherwise
  *   a complete replica      the other replicas    DRBD outdates it, and raises it as the writer connects, whose first write can then miss it
- *   one beside another      a diskless writer     the same, for the one that the writer reaches second; they disconnect when it is back
+ *   one beside another      a diskless writer     the same, if the writer reaches only one of them; they disconnect when it is back
  *   one with unsaved marks  a diskless writer     a power loss erases the marks of its last writes; one disconnect saves them
  *   an incomplete replica   a diskless writer     the writer starts a data generation that no complete replica has, and refuses all of them
  *   one without a source    a running writer      DRBD calls its half-finished copy UpToDate
@@ -42,7 +42,7 @@ export interface HoldFacts {
   readonly memory: ReplicaMemory | undefined
   /** Whether a node is a member that is not fenced, with or without a vote. After a fence or a reboot, the replicas must meet first. */
   readonly isUnfenced: (node: string) => boolean
-  /** The epoch of the latest fence of any node. */
+  /** The epoch of the latest fence of this node or a peer. */
   readonly lastFence: number
   readonly reportOf: (peer: string) => PeerReport | undefined
   /** The firewall is known to keep DRBD's connections out. */
@@ -111,8 +111,7 @@ function endsSince(facts: HoldFacts, writer: string, node: string): readonly Sto
 
 /**
  * The diskless writers that the firewall keeps out while this replica is connected to another complete one. Those two stay connected
- * until the writer's agent is heard again, because a failover needs their connection. It takes a third replica, because DRBD outdates
- * nothing for a writer without data.
+ * until the writer's agent is heard again, because a failover needs their connection.
  */
 export function waitingWriters(facts: HoldFacts): ReadonlySet<string> {
   const { resource, hasFirewall, nowMs } = facts
@@ -120,7 +119,6 @@ export function waitingWriters(facts: HoldFacts): ReadonlySet<string> {
   // Through any other peer, DRBD would still find the writer out of reach. A failover from a lost resync target needs steady connections.
   const mayPart =
     hasFirewall &&
-    resource.connections.filter((one) => !isDisklessPeer(one)).length > 1 &&
     connected.length > 0 &&
     [resource, ...connected].every(isComplete) &&
     connected.every((one) => one.peerRole === 'Secondary' && mayHold(facts, one)) &&

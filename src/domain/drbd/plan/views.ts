@@ -202,7 +202,8 @@ export function holdOf(facts: PlanFacts, membership: Membership, resource: Resou
   const { members, fenced } = namesOf(membership)
   const isUnfenced = (node: string): boolean => members.has(node) && !fenced.has(node)
   if (isAllConnected(resource) || !isUnfenced(state.self.node) || isKilling(state)) return NOBODY
-  const lastFence = Math.max(...membership.members.map((member) => member.lastFence))
+  const hasVolume = ({ node }: Member): boolean => node === state.self.node || connectionTo(resource, node) !== undefined
+  const lastFence = Math.max(...membership.members.filter(hasVolume).map((member) => member.lastFence))
   const reportOf = (peer: string) => timedReportOn(facts, membership, resource.name, peer)
   return rule({
     self: state.self.node,

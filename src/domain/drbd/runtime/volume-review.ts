@@ -322,10 +322,12 @@ export class VolumeReview {
 
   #otherPrimaries(resource: string): ReadonlyMap<string, OtherPrimary> {
     const { peers, state } = this.#options
+    const now = this.#membership()
     const primaries = new Map<string, OtherPrimary>()
-    for (const [node, { entries, receivedAtMs }] of peers.last) {
+    for (const [node, { entries, epoch, receivedAtMs }] of peers.last) {
       const ends = entriesFor(entries, resource)
-      if (ends[0]?.isPrimary === true && !state().epoch.fences.has(node))
+      const { lastFence = 0 } = (now && memberOf(now, node)) ?? {}
+      if (ends[0]?.isPrimary === true && !state().epoch.fences.has(node) && epoch >= lastFence)
         primaries.set(node, { receivedAtMs, isFrozen: ends.some(({ isFrozen }) => isFrozen) })
     }
     return primaries
