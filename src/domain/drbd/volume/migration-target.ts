@@ -36,7 +36,7 @@ export interface TargetReading {
   readonly resource: Resource
   /** As it was before this reading. */
   readonly memory: ReplicaMemory | undefined
-  /** The other unfenced nodes whose last report calls them Primary. Two diskless nodes have no connection. */
+  /** The other nodes whose last report calls them Primary, unless they were fenced since. Two diskless nodes have no connection. */
   readonly primaries: () => ReadonlyMap<string, OtherPrimary>
   readonly nowMs: number
 }

@@ -57,11 +57,11 @@ test('a replica that was Consistent just before its loss is left out too', () =>
   expect(leftOut(both, { a1: {}, b1: { peerDiskState: 'Consistent' } }, none, onlyA1)).toEqual(['b1'])
 })
 
-test('a lost replica is late if it is Outdated, and the writer reads another one that is not suspect', () => {
+test.each([false, true])('a lost Outdated replica is late if the writer reads a sound one (it had lost all: %s)', (hasLostAll) => {
   const isLate = (ends: Readonly<Record<string, End>>, b1: Said[string], isFrozen = true, unread = new Set<string>(), a1 = {}) => {
     const writer = volumeWith(ends, { role: 'Primary', disk: 'Diskless', isFrozen })
     return lateReplicas(
-      { mirrors: { peers: ['a1', 'b1'], hasLostAll: false }, unread },
+      { mirrors: { peers: ['a1', 'b1'], hasLostAll }, unread },
       writer,
       repairReading('a2', writer, { said: { a1, b1 } }).reportOf,
     ).has('b1')
@@ -100,6 +100,14 @@ test('a replica that caught up during the freeze is left out if it is one of thr
     return nextMirrors({ peers: Object.keys(others), hasLostAll: true }, reading, undefined).leftOut
   }
   expect([after({ a1: {}, b2: {} }, true), after({ a1: {} }, false), after({ a1: {} }, true)]).toEqual([['b1'], ['b1'], []])
+})
+
+test('a resync target is left out together with a replica that caught up during the freeze', () => {
+  const after = (peers: readonly string[]) => {
+    const writer = volumeWith({ a1: {}, b1: {}, b2: { peerDiskState: 'Inconsistent' } }, { role: 'Primary', disk: 'Diskless' })
+    return nextMirrors({ peers, hasLostAll: true }, repairReading('a2', writer), undefined).leftOut
+  }
+  expect([after(['a1']), after(['a1', 'b1'])]).toEqual([['b1', 'b2'], []])
 })
 
 test('the only replica on which a writer resumes is left out only if the former one may have been connected in between', () => {

@@ -14,6 +14,7 @@ import {
   isDiskless,
   isDisklessPeer,
   type Resource,
+  resyncTargets,
 } from '../model.ts'
 import { SUSPICION_SETTLE_MS } from '../times.ts'
 import { endTo, type PeerReport, type RepairReading } from './suspicion.ts'
@@ -74,7 +75,10 @@ export function nextMirrors(
   // Then no other replica can have acknowledged those writes.
   const isOnlyOne = peers.length === 1 && before?.peers.every(hasStayedAway) === true
   const late = isOnlyOne ? [] : peers.filter((peer) => !wasMirror(peer) && (mayHaveParted || isApart(peer)))
-  return { mirrors: { peers, hasLostAll: false, resumedAtMs }, leftOut: hasLostAll || hasRegainedOne ? [...absent, ...late] : [] }
+  // A resync target can have such a replica as its source.
+  const targets = late.length === 0 ? [] : resyncTargets(resource).filter((peer) => !wasMirror(peer))
+  const leftOut = hasLostAll || hasRegainedOne ? [...absent, ...late, ...targets] : []
+  return { mirrors: { peers, hasLostAll: false, resumedAtMs }, leftOut }
 }
 
 /** A report has no flag for this state. An UpToDate replica that is suspect looks the same, and must not be read either. */
@@ -92,23 +96,23 @@ export function lateReplicas(
   reportOf: RepairReading['reportOf'],
 ): ReadonlySet<string> {
   if (mirrors === undefined) return new Set()
-  if (!mirrors.hasLostAll) {
-    const settledAtMs = (mirrors.resumedAtMs ?? -Infinity) + SUSPICION_SETTLE_MS
-    const mayHaveMarks = (report: PeerReport | undefined, peer: string): boolean =>
-      report === undefined || report.receivedAtMs < settledAtMs || endTo(report, peer)?.repair?.hasMarks === true
-    const unsettled = [...unread].filter((peer) => mirrors.peers.some((other) => other !== peer && mayHaveMarks(reportOf(other), peer)))
-    const mayRise = ({ peer, connectionState }: Connection): boolean => {
-      const ends = reportOf(peer)?.ends ?? []
-      // One that has left in order has no connection, and DRBD resyncs it.
-      const isNear = (suspended.fencing && mirrors.peers.includes(peer)) || ends.some(({ isConnected }) => isConnected)
-      return connectionState !== 'Connected' && isNear && isOutdated(ends[0])
-    }
-    const isGood = (one: Connection): boolean =>
-      isConnectedUpToDate(one) && !unread.has(one.peer) && reportOf(one.peer)?.ends[0]?.isOwnUpToDate === true
-    const rising = connections.some(isGood) ? connections.filter(mayRise) : []
-    return new Set([...unsettled, ...rising.map(({ peer }) => peer)])
+  const mayRise = ({ peer, connectionState }: Connection): boolean => {
+    const ends = reportOf(peer)?.ends ?? []
+    // One that has left in order has no connection, and DRBD resyncs it.
+    const isNear = (suspended.fencing && mirrors.peers.includes(peer)) || ends.some(({ isConnected }) => isConnected)
+    return connectionState !== 'Connected' && isNear && isOutdated(ends[0])
   }
-  const isDetached = (peer: string): boolean => reportOf(peer)?.ends[0]?.isDetached === true
-  const replicas = connections.filter((one) => !isDisklessPeer(one)).map(({ peer }) => peer)
-  return new Set(replicas.filter((peer) => !mirrors.peers.includes(peer) && reportOf(peer) !== undefined && !isDetached(peer)))
+  const isGood = (one: Connection): boolean =>
+    isConnectedUpToDate(one) && !unread.has(one.peer) && reportOf(one.peer)?.ends[0]?.isOwnUpToDate === true
+  const rising = connections.some(isGood) ? connections.filter(mayRise).map(({ peer }) => peer) : []
+  if (mirrors.hasLostAll) {
+    const hasDiskNow = (peer: string): boolean => reportOf(peer) !== undefined && reportOf(peer)?.ends[0]?.isDetached !== true
+    const replicas = connections.filter((one) => !isDisklessPeer(one)).map(({ peer }) => peer)
+    return new Set([...replicas.filter((peer) => !mirrors.peers.includes(peer) && hasDiskNow(peer)), ...rising])
+  }
+  const settledAtMs = (mirrors.resumedAtMs ?? -Infinity) + SUSPICION_SETTLE_MS
+  const mayHaveMarks = (report: PeerReport | undefined, peer: string): boolean =>
+    report === undefined || report.receivedAtMs < settledAtMs || endTo(report, peer)?.repair?.hasMarks === true
+  const unsettled = [...unread].filter((peer) => mirrors.peers.some((other) => other !== peer && mayHaveMarks(reportOf(other), peer)))
+  return new Set([...unsettled, ...rising])
 }
