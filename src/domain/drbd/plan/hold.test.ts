@@ -112,7 +112,18 @@ test.each([
   expect([...heldPeers({ ...facts, refusals, reportOf: () => ({ ends, receivedAtMs: 2_000 }) })]).toEqual(held)
 })
 
-describe('a replica that is still connected to a1', () => {
+test.each<[string, readonly string[], Partial<HoldFacts>, boolean, number]>([
+  ['the writer has reached a1', ['a1'], {}, true, 2_000],
+  ['a1 lacks the writer too', [], {}, false, 2_000],
+  ['the report of a1 is older than the loss', [], {}, true, 900],
+  ['DRBD has not decided about this disk', [], { resource: cutOff({ disk: 'Consistent' }, { a1: {} }) }, true, 2_000],
+  ['there is no firewall', [], { hasFirewall: false }, true, 2_000],
+])('if %s, one of two connected replicas keeps out %j', (_, held, change, isConnected, receivedAtMs) => {
+  const reportOf = () => ({ ends: [storageEntry('a2', { isPrimary: true, isConnected })], receivedAtMs })
+  expect([...heldPeers({ ...facts, resource: cutOff({}, { a1: {} }), hasFirewall: true, reportOf, ...change })]).toEqual(held)
+})
+
+describe('one of three replicas that is still connected to a1', () => {
   const ofThree = (ends: Readonly<Record<string, End>> = {}) =>
     cutOff({}, { a1: {}, a3: { ...AWAY, connectionState: 'StandAlone' }, ...ends })
   const shown = snapshotOf(ofThree({ b2: WRITER }), 'a3').shown[0]
@@ -156,6 +167,7 @@ describe('a replica that is still connected to a1', () => {
     ['the writer has stopped', heard(false)],
     ['the time limit has passed', { nowMs: 1_000 + MAX_WRITER_WAIT_MS }],
     ['there is no firewall', { hasFirewall: false }],
+    ['there is no third replica', { resource: cutOff({}, { a1: {} }) }],
     ['a1 is being resynced', { resource: ofThree({ a1: { peerDiskState: 'Inconsistent' } }) }],
     ['a resync target is lost', { resource: ofThree({ a3: { ...AWAY, peerDiskState: 'Inconsistent' } }) }],
     ['a tie-breaker is connected', { resource: ofThree({ b2: { ...WRITER, peerRole: 'Secondary' } }) }],

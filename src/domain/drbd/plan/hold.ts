@@ -3,7 +3,8 @@
  *
  *   this node is            it keeps out          because otherwise
  *   a complete replica      the other replicas    DRBD outdates it, and raises it as the writer connects, whose first write can then miss it
- *   one beside another      a diskless writer     the same, if the writer reaches only one of them; they disconnect when it is back
+ *   one beside another      a diskless writer     the same, for the one that the writer reaches second; they disconnect when it is back
+ *   one beside another      that replica          the writer has reached only that one, and DRBD outdates this one if it is lost again
  *   one with unsaved marks  a diskless writer     a power loss erases the marks of its last writes; one disconnect saves them
  *   an incomplete replica   a diskless writer     the writer starts a data generation that no complete replica has, and refuses all of them
  *   one without a source    a running writer      DRBD calls its half-finished copy UpToDate
@@ -109,22 +110,37 @@ function endsSince(facts: HoldFacts, writer: string, node: string): readonly Sto
   return report && report.receivedAtMs > heldSinceMs(facts, writer) ? report.ends : undefined
 }
 
-/**
- * The diskless writers that the firewall keeps out while this replica is connected to another complete one. Those two stay connected
- * until the writer's agent is heard again, because a failover needs their connection.
- */
-export function waitingWriters(facts: HoldFacts): ReadonlySet<string> {
-  const { resource, hasFirewall, nowMs } = facts
+/** Whether this replica may disconnect from the other complete ones. */
+function mayPart(facts: HoldFacts): boolean {
+  const { resource, hasFirewall } = facts
   const connected = resource.connections.filter(({ connectionState }) => connectionState === 'Connected')
   // Through any other peer, DRBD would still find the writer out of reach. A failover from a lost resync target needs steady connections.
-  const mayPart =
+  return (
     hasFirewall &&
     connected.length > 0 &&
     [resource, ...connected].every(isComplete) &&
     connected.every((one) => one.peerRole === 'Secondary' && mayHold(facts, one)) &&
     !resource.connections.some((one) => hasDisk(one, 'Inconsistent'))
+  )
+}
+
+/**
+ * The diskless writers that the firewall keeps out while this replica is connected to another complete one. Those two stay connected
+ * until the writer's agent is heard again, because a failover needs their connection. It takes a third replica, because DRBD outdates
+ * nothing for a writer without data.
+ */
+export function waitingWriters(facts: HoldFacts): ReadonlySet<string> {
+  const { resource, nowMs } = facts
+  const isOneOfThree = resource.connections.filter((one) => !isDisklessPeer(one)).length > 1
   const isWaiting = (one: Connection): boolean => isDisklessPeer(one) && nowMs - heldSinceMs(facts, one.peer) < MAX_WRITER_WAIT_MS
-  return mayPart ? namesOf(lostWriters(facts).filter(isWaiting)) : NOBODY
+  return isOneOfThree && mayPart(facts) ? namesOf(lostWriters(facts).filter(isWaiting)) : NOBODY
+}
+
+/** The writer has reached only that replica. If it is lost again, DRBD keeps that one Consistent, and can outdate this one. */
+function hasWriterAlone(facts: HoldFacts, { peer }: Connection, writers: readonly Connection[]): boolean {
+  const reaches = ({ peer: writer }: Connection): boolean =>
+    endsSince(facts, writer, peer)?.some((end) => end.peer === writer && end.isConnected) === true
+  return hasDisk(facts.resource, 'UpToDate') && writers.some(reaches) && mayPart(facts)
 }
 
 /**
@@ -151,7 +167,8 @@ export function heldPeers(facts: HoldFacts): ReadonlySet<string> {
     // A disconnect lets the writer's connection begin anew afterwards. DRBD itself would pause for up to 13 s between two attempts.
     const back = [...waitingWriters(facts)].filter((writer) => endsSince(facts, writer, writer) !== undefined)
     const replicas = connections.filter((one) => !isDisklessPeer(one) && mayHold(facts, one) && !first.includes(one))
-    const mayLeave = (one: Connection): boolean => back.length > 0 && isConnectedUpToDate(one) && isConfirmed(memory?.get(one.peer))
+    const mayLeave = (one: Connection): boolean =>
+      (back.length > 0 || hasWriterAlone(facts, one, diskless)) && isConnectedUpToDate(one) && isConfirmed(memory?.get(one.peer))
     const unsaved = facts.hasUnsavedMarks === true ? diskless.filter(({ connectionState }) => connectionState !== 'StandAlone') : []
     return new Set([
       ...back,

@@ -202,7 +202,7 @@ export function holdOf(facts: PlanFacts, membership: Membership, resource: Resou
   const { members, fenced } = namesOf(membership)
   const isUnfenced = (node: string): boolean => members.has(node) && !fenced.has(node)
   if (isAllConnected(resource) || !isUnfenced(state.self.node) || isKilling(state)) return NOBODY
-  const hasVolume = ({ node }: Member): boolean => node === state.self.node || connectionTo(resource, node) !== undefined
+  const hasVolume = ({ node }: Member): boolean => node === state.self.node || saved.memory?.has(node) === true
   const lastFence = Math.max(...membership.members.filter(hasVolume).map((member) => member.lastFence))
   const reportOf = (peer: string) => timedReportOn(facts, membership, resource.name, peer)
   return rule({

@@ -219,7 +219,7 @@ export function saveMarks({ ends }: MeshSide): void {
 /** The model has one gap for each replica, so that stays marked as long as any other replica keeps marks for it. */
 export function loseMarks(mesh: Mesh, side: MeshSide, peer: MeshSide): void {
   const keepsMarks = (one: MeshSide, end = endTo(one, peer.node)): boolean =>
-    end !== undefined && end.marks > 0 && (one.isUp || end.hasUnsavedMarks !== true)
+    end !== undefined && end.marks > 0 && contains(one.head, peer.claim) && (one.isUp || end.hasUnsavedMarks !== true)
   peer.unmarkedAt = [...(peer.unmarkedAt ?? []), side.node]
   if (!mesh.sides.some((one) => !peer.unmarkedAt?.includes(one.node) && keepsMarks(one))) peer.isGapUnmarked = true
 }
@@ -477,8 +477,8 @@ function joinDisks(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): bo
   // Two resync targets keep their marks for the source.
   if (target === undefined && a.disk === 'Inconsistent') return true
   if (target === undefined) {
+    for (const side of [a, b]) if (hasGap(side)) side.isGapHidden = true
     clearMarks(mesh, a, b)
-    for (const side of [a, b]) if (hasGap(side) && side.isGapUnmarked === true) side.isGapHidden = true
     return true
   }
   if (target.isPrimary && target.isHanging && (target.disk !== 'Inconsistent' || hasDoomedWrite(mesh, target))) {
@@ -589,11 +589,11 @@ function reviewDisk(mesh: Mesh, side: MeshSide, events: MeshEvents): void {
   if (before === 'Outdated' && side.disk === 'UpToDate') announceRise(mesh, side)
 }
 
-/** A resync copies only what is marked, so a hidden gap survives all but a full one. It also copies the source's gap. */
+/** A resync copies only what is marked, so an unmarked gap survives all but a full one. It also copies the source's gap. */
 function copyMarked(side: MeshSide, source: MeshSide): void {
   const { head } = source
   const isUnmarked = side.isGapUnmarked === true || (hasGap(side) && side.unmarkedAt?.includes(source.node) === true)
-  const hasOldGap = (side.isGapHidden || isUnmarked) && side.head !== undefined && contains(source.claim, side.claim)
+  const hasOldGap = isUnmarked && side.head !== undefined && contains(source.claim, side.claim)
   const keepsGap = hasOldGap || side.isCutShort === true
   side.isCutShort = false
   if (!keepsGap) {
@@ -601,7 +601,8 @@ function copyMarked(side: MeshSide, source: MeshSide): void {
     side.missedAtMs = source.missedAtMs
   } else if (head && head.depth > (side.head?.depth ?? 0)) side.head = { depth: head.depth, before: side.head, of: head.of ?? head }
   side.isGapHidden = keepsGap || source.isGapHidden || hasGap(source)
-  side.isGapUnmarked = side.unmarkedAt = undefined
+  side.isGapUnmarked = side.isGapHidden
+  side.unmarkedAt = undefined
   if (side.unsharedWrite !== 'unmarked') side.unsharedWrite = undefined
   side.claim = source.claim
   side.resyncs += 1
