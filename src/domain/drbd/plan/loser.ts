@@ -1,4 +1,4 @@
-/** The plan for one DRBD resource on a fenced node: demote, verify, and never unlock (docs/protocol/freeze-mode.md). Pure. */
+/** The plan for one DRBD resource on a fenced node, which never unlocks (docs/protocol/freeze-mode.md). Pure. */
 import type { DrbdCommand, NextStep } from '../commands.ts'
 import { type ConnectionCommand, type ConnectionView, planConnections } from './connections.ts'
 import type { Resource } from '../model.ts'
@@ -13,11 +13,11 @@ export function planDemotion({ name, role, forceIoFailures }: Resource): NextSte
   return { kind: 'done', outcome: 'Secondary' }
 }
 
-export function planLoser(view: ConnectionView): NextStep<Demotion | ConnectionCommand> {
+export function planLoser(view: ConnectionView): NextStep<ConnectionCommand> {
   const cut = planConnections('disconnected', view)
   if (cut?.kind === 'run') return cut
   const demotion = planDemotion(view.resource)
-  // A demotion acknowledges the writes in flight. The kill orders the pause and then demotes, so this one only finds a later Primary.
-  if (demotion.kind === 'run' && view.standing !== 'killed') return { kind: 'wait', reason: 'this node is fenced, and stops its workloads' }
+  // A demotion acknowledges the writes in flight. So only containment demotes, after it has paused the pods, also those that start late.
+  if (demotion.kind === 'run') return { kind: 'wait', reason: 'this node is fenced, and stops its workloads' }
   return demotion.kind === 'done' ? (planConnections('connected', view) ?? demotion) : demotion
 }

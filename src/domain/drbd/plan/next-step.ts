@@ -48,8 +48,8 @@ export function nextStep(facts: PlanFacts, snapshot: KnownDrbd, resource: Resour
   const returning = new Set([...expected, ...(admitted === undefined ? [] : [admitted]), ...facts.ordered])
   const pause = planPause(view, copies && saved.suspicion?.kind, [...returning].filter(isReturning))
   const first = reads ?? (admitted === undefined || facts.hasFailed ? undefined : pause)
-  // Only the cut of a fenced peer and a demotion are more urgent.
-  if (step.kind === 'run' && (!first || step.command.kind === 'disconnect-force' || step.command.kind === 'secondary-force')) return step
+  // Only the cut of a fenced peer is more urgent.
+  if (step.kind === 'run' && (!first || step.command.kind === 'disconnect-force')) return step
   const mayConnect = (connection: Connection): boolean => mayRetry(facts, membership, resource, connection)
   const generation = { resource, shown: view.shown, saved }
   const repair =

@@ -233,10 +233,7 @@ describe('in any state, a planner', () => {
       fc.property(resource, nodes, nodes, (drawn, rejoining, cutOff) => {
         const step = planLoser(loserView(drawn, rejoining, cutOff, rejoining))
         if (step.kind !== 'run') return
-        expect(
-          ['secondary-force', 'disconnect-force'].includes(step.command.kind) ||
-            (step.command.kind === 'connect' && drawn.role === 'Secondary'),
-        ).toBe(true)
+        expect(step.command.kind === 'disconnect-force' || (step.command.kind === 'connect' && drawn.role === 'Secondary')).toBe(true)
       }),
     )
   })

@@ -4,7 +4,7 @@ import { describe, expect, test } from 'vitest'
 import { loserView, quietView, remembered } from '../../../../test/support/survivor-views.ts'
 import { commandLine, type NextStep } from '../commands.ts'
 import { judgeFreezeMode } from '../volume/freeze-mode.ts'
-import { planLoser } from './loser.ts'
+import { planDemotion, planLoser } from './loser.ts'
 import type { Connection, PeerVolume, Resource, Volume } from '../model.ts'
 import { parseShow, type ShownConnection, type ShownResource } from '../adapter/show.ts'
 import { parseStatus } from '../adapter/status.ts'
@@ -263,7 +263,7 @@ describe('a survivor', () => {
 
 describe('a loser', () => {
   test('demotes itself, and waits until the device is closed', () => {
-    expect(ran(planLoser(loserView(frozenPrimary)))).toBe(`secondary --force ${name}`)
+    expect(ran(planDemotion(frozenPrimary))).toBe(`secondary --force ${name}`)
     const demoted = recorded('demoted-loser.status-9.22.txt')
     expect(planLoser(loserView({ ...demoted, forceIoFailures: true })).kind).toBe('wait')
     expect(planLoser(loserView({ ...demoted, forceIoFailures: false })).kind).toBe('done')
@@ -283,7 +283,7 @@ describe('a loser', () => {
     const alone = withConnections(recorded('demoted-loser.status-9.22.txt'), { connectionState: 'StandAlone' })
     const resource = { ...alone, forceIoFailures: false }
     expect(ran(planLoser(loserView(resource, new Set(['node-b1']))))).toBe(`connect ${name} 1`)
-    expect(ran(planLoser(loserView({ ...resource, role: 'Primary' }, new Set(['node-b1']))))).toBe(`secondary --force ${name}`)
+    expect(planLoser(loserView({ ...resource, role: 'Primary' }, new Set(['node-b1']))).kind).toBe('wait')
   })
 
   test('discards its diverged writes only for a survivor with the newest replica, after DRBD has closed the connection', () => {

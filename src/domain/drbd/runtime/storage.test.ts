@@ -186,15 +186,12 @@ test('writers come first by priority, then the volumes that the lost node wrote'
   expect(commands.slice(0, 4)).toEqual(['r151', 'r150', 'r99', 'r0'])
 })
 
-test.each([
-  ['demotes nothing before it has stopped its workloads, because a demotion acknowledges their writes', false, 0],
-  ['then starts the commands of all Primaries at once', true, 200],
-])('a fenced node %s', async (_, hasKilled, count) => {
+test.each([false, true])('a fenced node leaves demotions to containment, which pauses the pods first (killed: %s)', async (hasKilled) => {
   const resources = healthy.map((one): Resource => ({ ...one, role: 'Primary' }))
   const { commands, pass } = start({ membership: fencing(first, 'a1'), resources, hasKilled })
   pass(500)
   await new Promise(setImmediate)
-  expect(commands).toHaveLength(count)
+  expect(commands).toEqual([])
 })
 
 test('a slow review is followed by a pause', () => {
