@@ -5,7 +5,6 @@ import { bindPod } from '../../src/testbed/sim/world/api.ts'
 import { attachUser } from '../../src/testbed/sim/world/mesh-changes.ts'
 import { loseEnd } from '../../src/testbed/sim/world/mesh-kernel.ts'
 import {
-  closeMesh,
   endTo,
   hasGap,
   isReadByWriter,
@@ -282,20 +281,18 @@ test('a migration is aborted if only its source is cut off', async () => {
   expect([states, site.writers, site.harm([])]).toMatchObject([['running'], ['b2'], { violations: [], killed: 0 }])
 })
 
-test('a VM stays frozen after a short cut until its migration to a node with a replica ends', async () => {
+test('a migration to a node with a replica is aborted if its source stays frozen after a short cut', async () => {
   const site = await siteOf({ volumes: [{ home: 'a1', replicas: ['a2', 'b1'] }] })
-  const [volume] = site.world.volumes as [Mesh]
-  // A simulated migration does not wait for a frozen source, so this test opens the target itself.
-  volume.isMigrating = true
-  await site.wait(2_000)
-  openMesh(volume, A2)
+  // A simulated migration does not wait for a frozen source, so it must outlast this test.
+  site.apply({ kind: 'migrate', vm: 0, to: 'a2', forMs: HOUR_MS })
+  await site.wait(3_000)
+  site.beginEvent()
   await cutStorage(site, 'a', 'b', 3_000)
   site.apply({ kind: 'heal' })
-  await site.wait(60_000)
-  const during = site.writers
-  closeMesh(volume, A2)
   await site.wait(20_000)
-  expect([during, site.writers]).toEqual([[undefined], ['a1']])
+  const during = site.writers
+  await site.wait(25_000)
+  expect([during, site.writers, site.harm([])]).toMatchObject([[undefined], ['a1'], { violations: [], killed: 0 }])
 })
 
 test('a VM that has just migrated survives a short cut before its former node has reported that', async () => {

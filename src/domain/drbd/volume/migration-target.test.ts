@@ -1,6 +1,7 @@
-import { expect, test } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import { AWAY, type End, volumeWith } from '../../../../test/support/repair-readings.ts'
 import { NO_STATEMENTS } from '../site/reports.ts'
+import { MAX_FROZEN_MIGRATION_MS } from '../times.ts'
 import { remember, type ReplicaMemory } from './memory.ts'
 import { type MigrationTarget, nextMigrationTarget } from './migration-target.ts'
 
@@ -33,11 +34,11 @@ const next = (
     nowMs: 0,
   })
 
-test('a diskless node that becomes Primary beside another Primary is the target of a migration', () => {
+test('a node that becomes Primary beside another Primary is the target of a migration', () => {
   expect(next(SECONDARY, CONNECTED)).toEqual(TARGET)
   expect(next(SECONDARY, { a1: {}, b1: { peerRole: 'Primary' } }, { agesMs: {} })).toEqual({ ...TARGET, source: 'b1' })
-  const others: readonly Change[] = [{ agesMs: {} }, { agesMs: { b2: 11_000 } }, { own: { disk: 'UpToDate' } }]
-  expect(others.map((change) => next(SECONDARY, CONNECTED, change))).toEqual([undefined, undefined, undefined])
+  const others: readonly Change[] = [{ agesMs: {} }, { agesMs: { b2: 11_000 } }]
+  expect(others.map((change) => next(SECONDARY, CONNECTED, change))).toEqual([undefined, undefined])
 })
 
 test('the migration is aborted if its target loses a replica', () => {
@@ -47,6 +48,27 @@ test('the migration is aborted if its target loses a replica', () => {
 test('the migration is aborted if its source reports after the promotion that it is frozen', () => {
   const frozen = { isSourceFrozen: true }
   expect([next({ ...TARGET, promotedAtMs: -2_000 }, CONNECTED, frozen), next(SECONDARY, CONNECTED, frozen)]).toEqual(['aborted', TARGET])
+})
+
+describe('a target with a disk', () => {
+  const own = { disk: 'UpToDate' } as const
+  const frozenFor = (ms: number) => ({ ...TARGET, promotedAtMs: -100_000, frozenSinceMs: -1_000 - ms })
+
+  test('aborts only when the reports of its source have called it frozen for long', () => {
+    const after = (ms: number) => next(frozenFor(ms), CUT, { own, isSourceFrozen: true })
+    expect([after(MAX_FROZEN_MIGRATION_MS - 1), after(MAX_FROZEN_MIGRATION_MS)]).toEqual([
+      frozenFor(MAX_FROZEN_MIGRATION_MS - 1),
+      'aborted',
+    ])
+  })
+
+  test.each<[string, Change]>([
+    ['has resumed', {}],
+    ['is silent, although DRBD still reaches it', { isSourceFrozen: true, agesMs: { b2: 11_000 } }],
+  ])('counts anew if its source %s', (_, change) => {
+    const after = next(frozenFor(2 * MAX_FROZEN_MIGRATION_MS), { ...CUT, b2: { peerRole: 'Primary' } }, { own, ...change })
+    expect(after).toEqual({ ...TARGET, promotedAtMs: -100_000 })
+  })
 })
 
 test('the migration continues without a diskless peer, or a replica that was away before it', () => {

@@ -1,24 +1,28 @@
 /**
- * Aborts a live migration to a diskless node if either side loses a replica (docs/protocol/freeze-mode.md, "Live migration"). Pure.
+ * Aborts a live migration that has lost a replica (docs/protocol/freeze-mode.md, "Live migration"). Pure.
  *
  * The other side can then start a data generation that this one misses. When such a diskless Primary reconnects, DRBD 9.3.3 gives the
- * replica its older generation, leaves writes off that replica for a moment, and resyncs the others from it.
+ * replica its older generation, leaves writes off that replica for a moment, and resyncs the others from it. A target with a disk loses no
+ * write, but DRBD can decline the source's reconnect for as long as both are Primary.
  *
- *   state        event                                              next state
- *   any          this node is Secondary                             secondary
- *   secondary    it is Primary beside another Primary               target of that source
- *   target       it writes, or the source is Secondary or fenced    none: the VM runs here
- *   target       either loses a replica, and the source is heard    aborted: its pods are killed
- *   aborted      they are killed                                    killed: it is demoted by force
+ *   state        event                                                             next state
+ *   any          this node is Secondary                                            secondary
+ *   secondary    it is Primary beside another Primary                              target of that source
+ *   target       it writes without a disk, or the source is Secondary or fenced    none: the VM runs here
+ *   target       it has no disk, either loses a replica, and the source is heard   aborted: its pods are killed
+ *   target       the source has reported for long that it is frozen                aborted
+ *   aborted      they are killed                                                   killed: it is demoted by force
  */
 import { connectionTo, hasDisk, isDisklessPeer, type Resource } from '../model.ts'
-import { REPORT_AGE_MS } from '../times.ts'
+import { MAX_FROZEN_MIGRATION_MS, REPORT_AGE_MS } from '../times.ts'
 import { type ReplicaMemory, wasConnected } from './memory.ts'
 
 interface Candidate {
   /** Both are undefined while this node is Secondary. */
   readonly source?: string
   readonly promotedAtMs?: number
+  /** When the first of the source's reports arrived that have called it frozen without a gap. */
+  readonly frozenSinceMs?: number | undefined
   /** `hasWritten` was set before its promotion, because the VM ran here earlier. It then says nothing about the handover. */
   readonly hasOldWrites: boolean
 }
@@ -43,7 +47,6 @@ export interface TargetReading {
 
 export function nextMigrationTarget(before: MigrationTarget, { resource, memory, primaries, nowMs }: TargetReading): MigrationTarget {
   const { role, connections, hasWritten = false } = resource
-  if (!hasDisk(resource, 'Diskless')) return undefined
   if (role !== 'Primary') return { hasOldWrites: hasWritten }
   if (typeof before !== 'object') return before
   if (hasWritten && !before.hasOldWrites) return undefined
@@ -62,5 +65,11 @@ export function nextMigrationTarget(before: MigrationTarget, { resource, memory,
   const hasLostReplica = connections.some(
     (one) => one.connectionState !== 'Connected' && !isDisklessPeer(one) && wasConnected(memory, one.peer),
   )
-  return (hasLostReplica || isSourceFrozen) && isHeard(source) ? 'aborted' : { ...before, source, promotedAtMs }
+  const frozenSinceMs =
+    isSourceFrozen && nowMs - report.receivedAtMs <= REPORT_AGE_MS ? (before.frozenSinceMs ?? report.receivedAtMs) : undefined
+  // A replica's counters do not show its own writes. So the VM may already run here, until its source has had the time to close the volume.
+  const isDue = hasDisk(resource, 'Diskless')
+    ? hasLostReplica || isSourceFrozen
+    : (report?.receivedAtMs ?? 0) - (frozenSinceMs ?? Infinity) >= MAX_FROZEN_MIGRATION_MS
+  return isDue && isHeard(source) ? 'aborted' : { ...before, source, promotedAtMs, frozenSinceMs }
 }
