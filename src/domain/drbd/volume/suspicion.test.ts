@@ -64,16 +64,6 @@ describe('a replica becomes suspect', () => {
     expect(after(clean, undefined, { fullCopyBegan: 1, diskReplacedAlone: 2, last: 2 })).toBe('full')
   })
 
-  test('in full if it is one of three, and DRBD has resynced it from an Outdated replica', () => {
-    const after = (peerDiskState: 'Outdated' | 'UpToDate', others: Readonly<Record<string, End>>) =>
-      next(undefined, volumeWith({ a1: { peerDiskState, signals: { resyncedFrom: 1 } }, ...others }, { signals: { last: 1 } }))
-    expect([after('Outdated', { b2: AWAY }), after('UpToDate', { b2: AWAY }), after('Outdated', {})]).toEqual([
-      'full',
-      undefined,
-      undefined,
-    ])
-  })
-
   test('if it is Outdated although it reaches the writer, and no resync begins', () => {
     const outdated = (a1: End, a2: End) => next(undefined, volumeWith({ a1, a2 }, { disk: 'Outdated' }))
     expect([outdated({}, WRITER), outdated({ replicationState: 'WFBitMapT' }, WRITER), outdated(AWAY, WRITER)]).toEqual([

@@ -17,7 +17,7 @@
  *   none           a peer accuses it, and marks cover the fault                          marks
  *   none, marks    a peer accuses it, and marks do not cover the fault                   full
  *   any            DRBD resyncs it from a suspect replica                                full
- *   any            its source is Outdated, beside a diskless Primary or a third replica  full
+ *   any            its source is Outdated, and it reaches a diskless Primary             full
  *   any            its disk is replaced while the writer is frozen                       full
  *   marks          a disturbance                                                         full
  *   marks          the writer was frozen for as long as it did not reach this replica    none
@@ -35,7 +35,6 @@ import {
   type Connection,
   connectionTo,
   hasDisk,
-  hasThirdReplica,
   isConnectedUpToDate,
   isDiskless,
   isDisklessPeer,
@@ -101,9 +100,7 @@ export function nextSuspicion(
   const isCopiedFrom = (one: Connection): boolean =>
     isNew(one.signals?.resyncedFrom, reading) ||
     (before?.kind === 'copying' && one.volumes.some(({ replicationState }) => replicationState === 'SyncTarget') && markedKib(one) > 0)
-  // A newer replica takes this one for a copy of an Outdated source, and sends only what that source lacks by then.
-  const isUnsound = (one: Connection): boolean => isSuspect(one.peer) || (hasDisk(one, 'Outdated') && hasThirdReplica(resource))
-  if (resource.connections.some((one) => isCopiedFrom(one) && isUnsound(one)) || mayLosePendingWrites(reading)) return FULL
+  if (resource.connections.some((one) => isCopiedFrom(one) && isSuspect(one.peer)) || mayLosePendingWrites(reading)) return FULL
   const copied = resource.signals?.fullCopyBegan
   if ((cutShort(reading) ?? 0) > (copied ?? 0)) return FULL
   const known = before ?? arising(reading)
@@ -131,8 +128,9 @@ export function nextSuspicion(
 
 /** Without a third replica, DRBD replaces the marks only by those of every block that was ever written. */
 function cutShort(reading: RepairReading): number | undefined {
-  const { signals } = reading.resource
-  return hasThirdReplica(reading.resource) && isNew(signals?.resyncCutShort, reading) ? signals.resyncCutShort : undefined
+  const { signals, connections } = reading.resource
+  const hasThirdReplica = connections.filter((one) => !isDisklessPeer(one)).length > 1
+  return hasThirdReplica && isNew(signals?.resyncCutShort, reading) ? signals.resyncCutShort : undefined
 }
 
 /** Whether the resync to this replica may leave out the writes that a frozen writer has not completed. */
