@@ -128,7 +128,9 @@ describe('DRBD on this node', () => {
   })
 
   test('runs the commands of many volumes at the same time, and shares the readings after them', async () => {
-    program(`[ "$1" != secondary ] || until [ $(grep -c ^secondary ${folder}/calls) = 10 ]; do sleep 0.05; done`)
+    const awaitTen = (word: string) => `until [ $(grep -c ^${word} ${folder}/calls) = 10 ]; do sleep 0.05; done`
+    // A reading that ended between two commands would have nothing to share.
+    program(`case $1 in secondary) ${awaitTen('secondary')}; echo ended >> ${folder}/calls ;; status) ${awaitTen('ended')} ;; esac`)
     const drbd = drbdWith({ timeoutMs: 30_000 })
     const all = await Promise.all(Array.from({ length: 10 }, (_, index) => drbd.execute({ kind: 'release', resource: `r${index}` })))
     expect(all.map(({ exitCode }) => exitCode)).toEqual(Array(10).fill(0))
