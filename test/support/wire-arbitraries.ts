@@ -41,6 +41,7 @@ const repair = fc.record(
     isDiffering: yes,
     hasCut: yes,
     isPeerPrimary: yes,
+    hasFrozenRequests: yes,
     priority: fc.integer(),
   },
   { requiredKeys: [] },

@@ -306,6 +306,7 @@ function writeRepair(out: ByteWriter, { repair = {}, resync }: StorageEntry): vo
       repair.isDiffering === true,
       repair.hasCut === true,
       repair.isPeerPrimary === true,
+      repair.hasFrozenRequests === true,
     ),
   )
   if (priority !== undefined) out.real(priority)
@@ -328,6 +329,7 @@ function readRepair(from: ByteReader): Pick<StorageEntry, 'repair' | 'resync'> {
     ...(flag(12) && { isDiffering: true }),
     ...(flag(13) && { hasCut: true }),
     ...(flag(14) && { isPeerPrimary: true }),
+    ...(flag(15) && { hasFrozenRequests: true }),
     ...(flag(9) && { priority: from.real() }),
   }
   if (!flag(7)) return { repair }

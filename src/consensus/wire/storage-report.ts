@@ -66,6 +66,8 @@ export interface StorageEntry {
     readonly hasCut?: true
     /** The peer is connected and Primary. Only an UpToDate replica sends it, while it has a fenced peer and no marks for one. */
     readonly isPeerPrimary?: true
+    /** This writer is frozen with requests in flight, so its workload has not moved away. */
+    readonly hasFrozenRequests?: true
     /** The priority of this writer's pods, while some replica is suspect. The default is 0. */
     readonly priority?: number
   }

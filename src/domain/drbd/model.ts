@@ -152,6 +152,8 @@ export interface Resource {
   readonly forceIoFailures: boolean
   /** It has no UpToDate data, and holds requests that it accepted before that. */
   readonly hasStrandedRequests?: true
+  /** It is frozen, and holds requests that it accepted before that. */
+  readonly hasFrozenRequests?: true
   /** Set while it has no disk, and holds a request that waits for no peer: how much it has sent. */
   readonly heldAtKib?: number
   /** It has no disk, and has sent a write over one of its present connections. */

@@ -24,6 +24,12 @@ describe('status', () => {
     expect(texts.map((text) => parseStatus(text)[0]?.hasStrandedRequests)).toEqual([undefined, true, undefined])
   })
 
+  test('requests are frozen only if they are pending while the resource is frozen', () => {
+    const frozen = fixture('frozen-primary.status-9.22.txt')
+    const others = [frozen.replace('"upper-pending": 4', '"upper-pending": 0'), frozen.replace('fencing": true', 'fencing": false')]
+    expect([frozen, ...others].map((text) => parseStatus(text)[0]?.hasFrozenRequests)).toEqual([true, undefined, undefined])
+  })
+
   test('parses to the same model for drbd-utils 9.22 and 9.34', () => {
     const [first, ...others] = parseStatus(fixture('healthy.status-9.22.txt'))
     expect(first).toEqual({

@@ -52,6 +52,7 @@ function readResource(json: JsonReader): Resource {
     suspended,
     forceIoFailures: json.has('force-io-failures') && json.boolean('force-io-failures'),
     ...(suspended.noData && total(devices, 'upper-pending') > 0 && { hasStrandedRequests: true }),
+    ...(suspended.fencing && total(devices, 'upper-pending') > 0 && { hasFrozenRequests: true }),
     ...(total(diskless, 'upper-pending') > total(peerDevices, 'pending') && { heldAtKib: total(peerDevices, 'sent') }),
     ...(total(peerDevices, 'sent') > 0 && { hasWritten: true }),
     volumes: volumes.toSorted(byVolume),

@@ -328,7 +328,11 @@ export class VolumeReview {
       const ends = entriesFor(entries, resource)
       const { lastFence = 0 } = (now && memberOf(now, node)) ?? {}
       if (ends[0]?.isPrimary === true && !state().epoch.fences.has(node) && epoch >= lastFence)
-        primaries.set(node, { receivedAtMs, isFrozen: ends.some(({ isFrozen }) => isFrozen) })
+        primaries.set(node, {
+          receivedAtMs,
+          isFrozen: ends.some(({ isFrozen }) => isFrozen),
+          hasFrozenRequests: ends[0].repair?.hasFrozenRequests === true,
+        })
     }
     return primaries
   }

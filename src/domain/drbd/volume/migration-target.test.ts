@@ -18,6 +18,7 @@ const read = (memory: ReplicaMemory, ends: Ends): ReplicaMemory =>
 interface Change {
   readonly agesMs?: Readonly<Record<string, number>>
   readonly isSourceFrozen?: boolean
+  readonly hasFrozenRequests?: boolean
   readonly earlier?: Ends
   readonly own?: Parameters<typeof volumeWith>[1]
 }
@@ -25,12 +26,13 @@ interface Change {
 const next = (
   before: MigrationTarget,
   ends: Ends,
-  { agesMs = { b2: 1_000 }, isSourceFrozen = false, earlier = CONNECTED, own }: Change = {},
+  { agesMs = { b2: 1_000 }, isSourceFrozen = false, hasFrozenRequests = true, earlier = CONNECTED, own }: Change = {},
 ): MigrationTarget =>
   nextMigrationTarget(before, {
     resource: volumeWith(ends, { role: 'Primary', disk: 'Diskless', ...own }),
     memory: read(read(new Map(), CONNECTED), earlier),
-    primaries: () => new Map(Object.entries(agesMs).map(([node, ageMs]) => [node, { receivedAtMs: -ageMs, isFrozen: isSourceFrozen }])),
+    primaries: () =>
+      new Map(Object.entries(agesMs).map(([node, ageMs]) => [node, { receivedAtMs: -ageMs, isFrozen: isSourceFrozen, hasFrozenRequests }])),
     nowMs: 0,
   })
 
@@ -64,6 +66,7 @@ describe('a target with a disk', () => {
 
   test.each<[string, Change]>([
     ['has resumed', {}],
+    ['has no request in flight, as after the handover', { isSourceFrozen: true, hasFrozenRequests: false }],
     ['is silent, although DRBD still reaches it', { isSourceFrozen: true, agesMs: { b2: 11_000 } }],
   ])('counts anew if its source %s', (_, change) => {
     const after = next(frozenFor(2 * MAX_FROZEN_MIGRATION_MS), { ...CUT, b2: { peerRole: 'Primary' } }, { own, ...change })

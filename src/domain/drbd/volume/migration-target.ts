@@ -10,7 +10,7 @@
  *   secondary    it is Primary beside another Primary                              target of that source
  *   target       it writes without a disk, or the source is Secondary or fenced    none: the VM runs here
  *   target       it has no disk, either loses a replica, and the source is heard   aborted: its pods are killed
- *   target       the source has reported for long that it is frozen                aborted
+ *   target       the source has reported frozen requests for long                  aborted
  *   aborted      they are killed                                                   killed: it is demoted by force
  */
 import { connectionTo, hasDisk, isDisklessPeer, type Resource } from '../model.ts'
@@ -21,7 +21,7 @@ interface Candidate {
   /** Both are undefined while this node is Secondary. */
   readonly source?: string
   readonly promotedAtMs?: number
-  /** When the first of the source's reports arrived that have called it frozen without a gap. */
+  /** When the first of the source's reports arrived that have shown frozen requests without a gap. */
   readonly frozenSinceMs?: number | undefined
   /** `hasWritten` was set before its promotion, because the VM ran here earlier. It then says nothing about the handover. */
   readonly hasOldWrites: boolean
@@ -34,6 +34,7 @@ export type MigrationTarget = Candidate | 'aborted' | 'killed' | undefined
 export interface OtherPrimary {
   readonly receivedAtMs: number
   readonly isFrozen: boolean
+  readonly hasFrozenRequests: boolean
 }
 
 export interface TargetReading {
@@ -65,9 +66,9 @@ export function nextMigrationTarget(before: MigrationTarget, { resource, memory,
   const hasLostReplica = connections.some(
     (one) => one.connectionState !== 'Connected' && !isDisklessPeer(one) && wasConnected(memory, one.peer),
   )
-  const frozenSinceMs =
-    isSourceFrozen && nowMs - report.receivedAtMs <= REPORT_AGE_MS ? (before.frozenSinceMs ?? report.receivedAtMs) : undefined
-  // A replica's counters do not show its own writes. So the VM may already run here, until its source has had the time to close the volume.
+  // A replica's counters do not show its own writes. But a source with requests in flight has not handed its VM over.
+  const isStuck = isSourceFrozen && report.hasFrozenRequests && nowMs - report.receivedAtMs <= REPORT_AGE_MS
+  const frozenSinceMs = isStuck ? (before.frozenSinceMs ?? report.receivedAtMs) : undefined
   const isDue = hasDisk(resource, 'Diskless')
     ? hasLostReplica || isSourceFrozen
     : (report?.receivedAtMs ?? 0) - (frozenSinceMs ?? Infinity) >= MAX_FROZEN_MIGRATION_MS

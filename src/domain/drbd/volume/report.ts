@@ -179,6 +179,7 @@ function repairFields(
       connection.signals?.returnedInTime !== undefined && { hasMissedNothing: true }),
     ...(connection !== undefined && isPausedHere(connection) && { isPaused: true }),
     ...(namesWriter && connection?.peerRole === 'Primary' && { isPeerPrimary: true }),
+    ...(resource.hasFrozenRequests && { hasFrozenRequests: true }),
     ...(resource.role === 'Primary' && priority !== 0 && { priority }),
   }
   if (resync?.source !== peer) return { repair }

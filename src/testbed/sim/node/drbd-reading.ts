@@ -136,6 +136,7 @@ function resourceOf(world: World, mesh: Mesh, side: MeshSide, earlier: Earlier |
     },
     forceIoFailures: false,
     ...(hasStrandedWrite(mesh, side) && { hasStrandedRequests: true }),
+    ...(side.isFrozen && side.isHanging && { hasFrozenRequests: true }),
     ...(awaitsConfirmation(mesh, side) && { heldAtKib: 0 }),
     ...(isClient && side.isPrimary && side.hasWritten === true && feedOf(mesh, side) && { hasWritten: true }),
     resyncs: side.resyncs,
