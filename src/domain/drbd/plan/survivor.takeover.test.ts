@@ -7,6 +7,7 @@ import { closeAll, closers, type End, frozen, open, pair, until, written } from 
 import { loserView, quietView, readingOf } from '../../../../test/support/survivor-views.ts'
 import { drbdsetupProgram } from '../../../testbed/stand-ins/storage/drbdsetup.ts'
 import { startKernel } from '../../../testbed/stand-ins/storage/kernel.ts'
+import { Demotion } from '../../containment/demotion.ts'
 import type { DrbdCommand, NextStep } from '../commands.ts'
 import { LocalDrbd, type Drbd, type KnownDrbd } from '../adapter/drbdsetup.ts'
 import { judgeFreezeMode } from '../volume/freeze-mode.ts'
@@ -106,7 +107,8 @@ describe('the takeover of an isolated room', () => {
     expect(await winner.survive({ touched: new Set(['a1']) })).toMatchObject({ ran: [], end: { kind: 'wait' } })
     expect([hanging.result(), b.state().connection]).toEqual(['hangs', 'StandAlone'])
 
-    expect((await loser.lose()).ran).toEqual(['secondary-force'])
+    expect(await loser.lose()).toMatchObject({ ran: [], end: { kind: 'wait' } })
+    expect(await new Demotion(loser.drbd).run()).toEqual([])
     await until(() => expect(hanging.result()).toBe('EIO'))
     guest.close()
     await until(() => expect(a.state().role).toBe('Secondary'))
