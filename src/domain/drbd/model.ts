@@ -219,6 +219,9 @@ export const isDetachedPeer = ({ connectionState, volumes }: Connection): boolea
 export const isIncompletePeer = (connection: Connection): boolean =>
   connection.connectionState === 'Connected' && hasDisk(connection, 'Inconsistent')
 
+/** For a node that has a replica itself. */
+export const hasThirdReplica = ({ connections }: Resource): boolean => connections.filter((one) => !isDisklessPeer(one)).length > 1
+
 export const resyncTargets = ({ connections }: Resource): readonly string[] => connections.filter(isIncompletePeer).map(({ peer }) => peer)
 
 /** DRBD knows that the peer's replica is older, and resyncs it when it connects. */

@@ -19,6 +19,7 @@ import {
   type Connection,
   connectionTo,
   hasDisk,
+  hasThirdReplica,
   isComplete,
   isConnectedUpToDate,
   isDiskless,
@@ -131,9 +132,8 @@ function mayPart(facts: HoldFacts): boolean {
  */
 export function waitingWriters(facts: HoldFacts): ReadonlySet<string> {
   const { resource, nowMs } = facts
-  const isOneOfThree = resource.connections.filter((one) => !isDisklessPeer(one)).length > 1
   const isWaiting = (one: Connection): boolean => isDisklessPeer(one) && nowMs - heldSinceMs(facts, one.peer) < MAX_WRITER_WAIT_MS
-  return isOneOfThree && mayPart(facts) ? namesOf(lostWriters(facts).filter(isWaiting)) : NOBODY
+  return hasThirdReplica(resource) && mayPart(facts) ? namesOf(lostWriters(facts).filter(isWaiting)) : NOBODY
 }
 
 /** The writer has reached only that replica. If it is lost again, DRBD keeps that one Consistent, and can outdate this one. */

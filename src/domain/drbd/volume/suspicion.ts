@@ -35,6 +35,7 @@ import {
   type Connection,
   connectionTo,
   hasDisk,
+  hasThirdReplica,
   isConnectedUpToDate,
   isDiskless,
   isDisklessPeer,
@@ -128,9 +129,8 @@ export function nextSuspicion(
 
 /** Without a third replica, DRBD replaces the marks only by those of every block that was ever written. */
 function cutShort(reading: RepairReading): number | undefined {
-  const { signals, connections } = reading.resource
-  const hasThirdReplica = connections.filter((one) => !isDisklessPeer(one)).length > 1
-  return hasThirdReplica && isNew(signals?.resyncCutShort, reading) ? signals.resyncCutShort : undefined
+  const { signals } = reading.resource
+  return hasThirdReplica(reading.resource) && isNew(signals?.resyncCutShort, reading) ? signals.resyncCutShort : undefined
 }
 
 /** Whether the resync to this replica may leave out the writes that a frozen writer has not completed. */
