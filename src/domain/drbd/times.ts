@@ -98,7 +98,7 @@ export const MAX_REPLICA_WAIT_MS = 30_000
 export const COPY_TURN_MS = 5_000
 /** Two replicas that are not in sync and make no progress for this long are stalled. More than an exchange of bitmaps; a writer may be frozen meanwhile. */
 export const STALLED_AFTER_MS = 10_000
-/** How long the source of a migration may be frozen. More than any reconnect, after which the VM may move at once; it stalls meanwhile. */
+/** How long the source of a migration may be frozen. More than a usual reconnect, after which the VM may move at once; it stalls meanwhile. */
 export const MAX_FROZEN_MIGRATION_MS = 30_000
 /** A running resync that has copied nothing for this long makes no progress. More than DRBD's least rate needs for 128 MiB of empty blocks, which count at once; a replica is missing meanwhile. */
 export const IDLE_RESYNC_MS = 600_000

@@ -2,8 +2,8 @@
  * Aborts a live migration that has lost a replica (docs/protocol/freeze-mode.md, "Live migration"). Pure.
  *
  * The other side can then start a data generation that this one misses. When such a diskless Primary reconnects, DRBD 9.3.3 gives the
- * replica its older generation, leaves writes off that replica for a moment, and resyncs the others from it. A target with a disk loses no
- * write, but DRBD can decline the source's reconnect for as long as both are Primary.
+ * replica its older generation, leaves writes off that replica for a moment, and resyncs the others from it. If the target has a disk,
+ * DRBD can decline the source's reconnect for as long as both are Primary.
  *
  *   state        event                                                             next state
  *   any          this node is Secondary                                            secondary

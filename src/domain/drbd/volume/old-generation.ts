@@ -68,7 +68,7 @@ export function nextMirrors(
   const absent = [...names].filter((peer) => !isConnectedTo(resource, peer) && (wasMirror(peer) || hasCaughtUp(peer)))
   // The writes that hung go only to the former replicas. Their marks for a late one count only if no handshake with it follows.
   const isApart = (peer: string): boolean => reportOf(peer)?.ends.every((end) => !wasMirror(end.peer) || !end.isConnected) === true
-  // The hold parts three replicas, and a report may be older than that.
+  // The hold always separates three replicas, and a report may be older than that. Two are separated only if the writer reaches just one.
   const mayHaveParted = resource.connections.filter((one) => !isDisklessPeer(one)).length > 2
   const hasStayedAway = (peer: string): boolean =>
     lastWriting !== undefined && connectionTo(resource, peer)?.lossesAtConnect === connectionTo(lastWriting, peer)?.lossesAtConnect
