@@ -4,7 +4,7 @@ import { isCurrentReplica } from '../../../consensus/wire/storage-report.ts'
 import { SUSPICION_SETTLE_MS } from '../times.ts'
 import { type AccusationReading, accusedInFull, nextAccusations, nextKeepers, suspectPeers, unseenTargets } from '../volume/accusations.ts'
 import { nextBitmapUuids } from '../volume/bitmap-uuids.ts'
-import { isWriting, nextMirrors } from '../volume/old-generation.ts'
+import { isWriting, nextMirrors, unseenCompletions } from '../volume/old-generation.ts'
 import { nextProgress } from '../volume/resync-progress.ts'
 import type { SavedVolume } from '../volume/saved-volume.ts'
 import { nextDiffering, nextStalls } from '../volume/stalls.ts'
@@ -66,7 +66,7 @@ export function reviewRepair(volume: UpVolume, volumes: Volumes, facts: RepairFa
   const { mirrors, leftOut } = nextMirrors(saved.mirrors, reading, lastWriting)
   const { keepers, forgotten } = nextKeepers(saved.keepers, reading)
   const { lostMarks, lacking } = nextLostMarks(saved.lostMarks, reading)
-  const unaccused = [...leftOut, ...forgotten, ...lacking].filter((peer) => !known?.has(peer))
+  const unaccused = [...leftOut, ...unseenCompletions(reading, saved.memory), ...forgotten, ...lacking].filter((peer) => !known?.has(peer))
   const { givesWayTo = [], ...accusations } = nextAccusations({ ...saved, accused: accusedInFull(known, unaccused, nowMs) }, reading)
   const suspects = suspectPeers(resource, accusations.accused, (peer) => reportOf(peer)?.ends)
   const source = resource.connections.find(({ peer }) => !suspects.has(peer) && reportOf(peer)?.ends.some(isCurrentReplica))

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import { AWAY, type End, repairReading, type Said, volumeWith } from '../../../../test/support/repair-readings.ts'
-import { lateReplicas, type Mirrors, nextMirrors } from './old-generation.ts'
+import { lateReplicas, type Mirrors, nextMirrors, unseenCompletions } from './old-generation.ts'
 
 /** The replicas that the diskless writer a2 has left out after these readings. The last one is not frozen. */
 function leftOut(...readings: readonly Readonly<Record<string, End>>[]): readonly string[] {
@@ -78,19 +78,41 @@ test.each([false, true])('a lost Outdated replica is late if the writer reads a 
 describe('a replica that the writer had not been writing to', () => {
   const frozen = { peers: ['a1'], hasLostAll: true }
   const writing = volumeWith(both, { role: 'Primary', disk: 'Diskless' })
-  const resumed = nextMirrors(frozen, repairReading('a2', writing, { nowMs: 1_000 }), undefined).mirrors
-  const isLate = (mirrors: Mirrors | undefined, said: Said, nowMs = 4_000) =>
-    lateReplicas({ mirrors, unread: new Set(['b1']) }, writing, repairReading('b1', writing, { said, nowMs }).reportOf).has('b1')
+  const connected = { b1: { peer: 'a1', isConnected: true } }
+  const resumed = nextMirrors(frozen, repairReading('a2', writing, { said: connected, nowMs: 1_000 }), undefined).mirrors
+  const isLate = (mirrors: Mirrors | undefined, said: Said) =>
+    lateReplicas({ mirrors }, writing, repairReading('b1', writing, { said }).reportOf).has('b1')
+  const stateAt = (nowMs: number, said: Said, resource = writing) => {
+    const next = nextMirrors(resumed, repairReading('b1', resource, { said, nowMs }), writing)
+    return next.leftOut.includes('b1') ? 'accused' : isLate(next.mirrors, said) ? 'late' : 'read'
+  }
+  const marked = { a1: { repair: { hasMarks: true } } } as const
 
   test('is late during the freeze, if it is alive and has a disk', () => {
     expect([isLate(frozen, { b1: {} }), isLate(frozen, {}), isLate(frozen, { b1: { isDetached: true } })]).toEqual([true, false, false])
   })
 
   test('stays late until the other replica reports no mark, three seconds after the thaw', () => {
-    const marked = { a1: { repair: { hasMarks: true } } } as const
-    const cases = [isLate(resumed, { a1: {} }, 3_999), isLate(resumed, {}), isLate(resumed, marked), isLate(resumed, { a1: {} })]
-    expect(cases).toEqual([true, true, true, false])
+    const states = [stateAt(3_999, { a1: {} }), stateAt(4_000, {}), stateAt(4_000, marked), stateAt(4_000, { a1: {} })]
+    expect(states).toEqual(['late', 'late', 'late', 'read'])
   })
+
+  test('is accused if the other replica is lost first, stays silent, or shows marks that no suspicion follows', () => {
+    const frozenAgain = volumeWith({ a1: AWAY, b1: {} }, { role: 'Primary', disk: 'Diskless', isFrozen: true })
+    const states = [stateAt(2_000, { a1: {} }, frozenAgain), stateAt(14_001, {}), stateAt(14_001, marked)]
+    expect(states).toEqual(['accused', 'accused', 'accused'])
+    expect(stateAt(14_001, { ...marked, b1: { repair: { suspicion: 'marks' } } })).not.toBe('accused')
+  })
+})
+
+test('a running writer accuses an unfenced resync target that reports an UpToDate disk after its loss', () => {
+  const accused = (b1: Said[string], { lostAtMs = -1, isFenced = false, isFrozen = false } = {}) => {
+    const writer = volumeWith({ a1: {}, b1: { ...AWAY, peerDiskState: 'Inconsistent' } }, { role: 'Primary', disk: 'Diskless', isFrozen })
+    return unseenCompletions(repairReading('a2', writer, { said: { b1 }, isFenced: () => isFenced }), new Map([['b1', { lostAtMs }]]))
+  }
+  expect(accused({})).toEqual(['b1'])
+  const others = [{ lostAtMs: 1 }, { isFenced: true }, { isFrozen: true }].map((change) => accused({}, change))
+  expect([accused({ isOwnUpToDate: false }), ...others]).toEqual([[], [], [], []])
 })
 
 test('a replica that caught up during the freeze is left out if it is one of three, or reports no connection to the other', () => {

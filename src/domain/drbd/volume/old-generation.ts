@@ -16,16 +16,24 @@ import {
   type Resource,
   resyncTargets,
 } from '../model.ts'
-import { SUSPICION_SETTLE_MS } from '../times.ts'
-import { endTo, type PeerReport, type RepairReading } from './suspicion.ts'
+import { REPORT_AGE_MS, SUSPICION_SETTLE_MS } from '../times.ts'
+import { lostAtMsOf, type ReplicaMemory } from './memory.ts'
+import { endTo, type RepairReading } from './suspicion.ts'
 
 export interface Mirrors {
   /** The replicas that were connected and UpToDate when the writer was last seen writing. */
   readonly peers: readonly string[]
   /** It has lost each of them since. */
   readonly hasLostAll: boolean
-  /** When it last resumed after that. Not saved. */
-  readonly resumedAtMs?: number | undefined
+  /** Not saved. */
+  readonly late?: LateReplica | undefined
+}
+
+/** One of two replicas that caught up during the freeze. It has missed the writes that hung, and only the other one marks those. */
+interface LateReplica {
+  readonly peer: string
+  readonly markedOn: string
+  readonly resumedAtMs: number
 }
 
 const isSuspended = ({ suspended, mayBeFrozen }: Resource): boolean =>
@@ -42,13 +50,32 @@ function wasLost(peer: string, resource: Resource, lastWriting: Resource | undef
   )
 }
 
-/** @returns also the replicas without which the writer has resumed in the old generation. */
-export function nextMirrors(
+interface NextMirrors {
+  readonly mirrors: Mirrors | undefined
+  /** The replicas without which the writer has written in their own generation. */
+  readonly leftOut: readonly string[]
+}
+
+export function nextMirrors(before: Mirrors | undefined, reading: RepairReading, lastWriting: Resource | undefined): NextMirrors {
+  const { resource, reportOf, nowMs } = reading
+  const isWriter = resource.role === 'Primary' && isDiskless(resource)
+  const next = isWriter ? afterReading(before, reading, lastWriting) : { mirrors: undefined, leftOut: [] }
+  if (before?.late === undefined) return next
+  const { peer, markedOn, resumedAtMs } = before.late
+  const report = reportOf(markedOn)
+  const settledAtMs = resumedAtMs + SUSPICION_SETTLE_MS
+  const isAccountedFor = endTo(report, peer)?.repair?.hasMarks !== true || reportOf(peer)?.ends[0]?.repair?.suspicion !== undefined
+  const isSettled = report !== undefined && report.receivedAtMs >= settledAtMs && isAccountedFor
+  const isUnwatched = !isSettled && (wasLost(markedOn, resource, lastWriting) || nowMs > settledAtMs + REPORT_AGE_MS)
+  const late = isSettled || isUnwatched ? undefined : before.late
+  return { mirrors: next.mirrors && { ...next.mirrors, late }, leftOut: isUnwatched ? [...next.leftOut, peer] : next.leftOut }
+}
+
+function afterReading(
   before: Mirrors | undefined,
   { resource, reportOf, isFenced, nowMs }: RepairReading,
   lastWriting: Resource | undefined,
-): { readonly mirrors: Mirrors | undefined; readonly leftOut: readonly string[] } {
-  if (resource.role !== 'Primary' || !isDiskless(resource)) return { mirrors: undefined, leftOut: [] }
+): NextMirrors {
   const hasLostAll = before !== undefined && (before.hasLostAll || before.peers.every((peer) => wasLost(peer, resource, lastWriting)))
   if (!isWriting(resource)) return { mirrors: before && { ...before, hasLostAll }, leftOut: [] }
   // A connected replica stays in the writer's generation, whatever DRBD calls its disk, until a resync begins.
@@ -57,7 +84,6 @@ export function nextMirrors(
     one.connectionState === 'Connected' &&
     (hasDisk(one, 'Consistent') || hasDisk(one, 'Outdated'))
   const peers = resource.connections.filter((one) => isConnectedUpToDate(one) || isStill(one)).map(({ peer }) => peer)
-  const resumedAtMs = hasLostAll ? nowMs : before?.resumedAtMs
   const wasMirror = (peer: string): boolean => before?.peers.includes(peer) === true
   const hasRegainedOne = before?.peers.some((peer) => isConnectedTo(resource, peer) && wasLost(peer, resource, lastWriting)) === true
   // During the freeze, another replica can have resynced one that the writer had left behind.
@@ -74,11 +100,29 @@ export function nextMirrors(
     lastWriting !== undefined && connectionTo(resource, peer)?.lossesAtConnect === connectionTo(lastWriting, peer)?.lossesAtConnect
   // Then no other replica can have acknowledged those writes.
   const isOnlyOne = peers.length === 1 && before?.peers.every(hasStayedAway) === true
-  const late = isOnlyOne ? [] : peers.filter((peer) => !wasMirror(peer) && (mayHaveParted || isApart(peer)))
+  if (!hasLostAll && !hasRegainedOne) return { mirrors: { peers, hasLostAll: false }, leftOut: [] }
+  const joined = isOnlyOne ? [] : peers.filter((peer) => !wasMirror(peer))
+  const unmarked = joined.filter((peer) => mayHaveParted || isApart(peer))
   // A resync target can have such a replica as its source.
-  const targets = late.length === 0 ? [] : resyncTargets(resource).filter((peer) => !wasMirror(peer))
-  const leftOut = hasLostAll || hasRegainedOne ? [...absent, ...late, ...targets] : []
-  return { mirrors: { peers, hasLostAll: false, resumedAtMs }, leftOut }
+  const targets = unmarked.length === 0 ? [] : resyncTargets(resource).filter((peer) => !wasMirror(peer))
+  const [peer, markedOn] = [joined.find((one) => !unmarked.includes(one)), before?.peers[0]]
+  const late = peer !== undefined && markedOn !== undefined ? { peer, markedOn, resumedAtMs: nowMs } : undefined
+  return { mirrors: { peers, hasLostAll: false, late }, leftOut: [...absent, ...unmarked, ...targets] }
+}
+
+/**
+ * DRBD starts no generation for the loss of a resync target. So one whose resync had ended unseen returns as UpToDate without a resync.
+ * @param memory as it is after this reading
+ */
+export function unseenCompletions(
+  { resource, reportOf, isFenced, nowMs }: RepairReading,
+  memory: ReplicaMemory | undefined,
+): readonly string[] {
+  if (resource.role !== 'Primary' || !isDiskless(resource) || !isWriting(resource)) return []
+  const isComplete = (peer: string, report = reportOf(peer)): boolean =>
+    report?.ends[0]?.isOwnUpToDate === true && report.receivedAtMs > lostAtMsOf(memory, peer, nowMs)
+  const lost = resource.connections.filter((one) => one.connectionState !== 'Connected' && hasDisk(one, 'Inconsistent'))
+  return lost.map(({ peer }) => peer).filter((peer) => !isFenced(peer) && isComplete(peer))
 }
 
 /** A report has no flag for this state. An UpToDate replica that is suspect looks the same, and must not be read either. */
@@ -105,14 +149,8 @@ export function lateReplicas(
   const isGood = (one: Connection): boolean =>
     isConnectedUpToDate(one) && !unread.has(one.peer) && reportOf(one.peer)?.ends[0]?.isOwnUpToDate === true
   const rising = connections.some(isGood) ? connections.filter(mayRise).map(({ peer }) => peer) : []
-  if (mirrors.hasLostAll) {
-    const hasDiskNow = (peer: string): boolean => reportOf(peer) !== undefined && reportOf(peer)?.ends[0]?.isDetached !== true
-    const replicas = connections.filter((one) => !isDisklessPeer(one)).map(({ peer }) => peer)
-    return new Set([...replicas.filter((peer) => !mirrors.peers.includes(peer) && hasDiskNow(peer)), ...rising])
-  }
-  const settledAtMs = (mirrors.resumedAtMs ?? -Infinity) + SUSPICION_SETTLE_MS
-  const mayHaveMarks = (report: PeerReport | undefined, peer: string): boolean =>
-    report === undefined || report.receivedAtMs < settledAtMs || endTo(report, peer)?.repair?.hasMarks === true
-  const unsettled = [...unread].filter((peer) => mirrors.peers.some((other) => other !== peer && mayHaveMarks(reportOf(other), peer)))
-  return new Set([...unsettled, ...rising])
+  const hasDiskNow = (peer: string): boolean => reportOf(peer) !== undefined && reportOf(peer)?.ends[0]?.isDetached !== true
+  const replicas = mirrors.hasLostAll ? connections.filter((one) => !isDisklessPeer(one)).map(({ peer }) => peer) : []
+  const behind = replicas.filter((peer) => !mirrors.peers.includes(peer) && hasDiskNow(peer))
+  return new Set([...behind, ...rising, ...(mirrors.late ? [mirrors.late.peer] : [])])
 }

@@ -661,7 +661,8 @@ function changeDisk(mesh: Mesh, side: MeshSide, events: MeshEvents): void {
     // Its history now differs from that of its other peers, so they must reconnect.
     for (const peer of linkedPeers(mesh, side)) {
       const ends = [endTo(side, peer.node), endTo(peer, side.node)]
-      if (ends[1]) Object.assign(ends[1], { peerResyncs: ends[1].peerResyncs + 1, isPeerIncomplete: false })
+      const isUnseen = mesh.hasReconnectRaces === true && !events.passes(side.node, peer.node)
+      if (ends[1]) Object.assign(ends[1], { peerResyncs: ends[1].peerResyncs + 1, isPeerIncomplete: isUnseen })
       for (const one of ends) if (one) one.marks = 0
       // Seen on DRBD 9.3.3: marks stay between the target and a third replica. The model keeps the latter's only for a Primary.
       if (mesh.hasReconnectRaces === true && peer !== source && peer.part === 'replica')

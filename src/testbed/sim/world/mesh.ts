@@ -545,7 +545,9 @@ export function writeToMesh(mesh: Mesh, node: number, { passes, isLostFor, nowMs
     if (peer.isLeftOutdated === true || isUndecided) skipped.push(peer)
     else if (peer.disk === 'UpToDate') (end.isSkipped || peer.missesNextWrite === true ? skipped : mirrors).push(peer)
   }
-  skipped.push(...forgottenPeers(mesh, side))
+  const forgotten = forgottenPeers(mesh, side)
+  if (side.disk === 'Diskless') for (const one of forgotten) one.missedAtMs ??= nowMs
+  skipped.push(...forgotten)
   // It is sent to some replica.
   if (mirrors.length === 0 && side.disk !== 'UpToDate') mirrors = skipped.filter((one) => one.missesNextWrite === true).slice(0, 1)
   skipped = skipped.filter((one) => !mirrors.includes(one))
@@ -596,10 +598,15 @@ export function writeToMesh(mesh: Mesh, node: number, { passes, isLostFor, nowMs
   return true
 }
 
-/** Seen on DRBD 9.3.3: a writer with a disk begins no new generation for an Outdated peer that a third replica has resynced unseen. */
+/**
+ * Seen on DRBD 9.3.3: a writer begins no new generation for a peer whose resync from a third node has ended unseen. A writer with a disk
+ * had lost that peer as Outdated, and a diskless one as Inconsistent.
+ */
 function forgottenPeers(mesh: Mesh, writer: MeshSide): readonly MeshSide[] {
-  if (mesh.hasReconnectRaces !== true || writer.disk !== 'UpToDate') return []
-  const away = absentReplicas(mesh, writer).filter(({ isPeerOutdated, isPassedOver }) => isPeerOutdated && isPassedOver)
+  if (mesh.hasReconnectRaces !== true) return []
+  const away = absentReplicas(mesh, writer).filter(
+    (end) => end.isPeerOutdated && (writer.disk === 'UpToDate' ? end.isPassedOver : end.isPeerIncomplete),
+  )
   return away.flatMap(({ peer }) => meshSideOn(mesh, peer) ?? []).filter(({ disk, claim }) => disk === 'UpToDate' && claim === writer.claim)
 }
 
