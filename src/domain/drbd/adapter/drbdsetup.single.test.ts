@@ -91,6 +91,20 @@ test.each(['Connected', 'Connecting'])('each reading shows whether an adjust let
   expect(calls().at(-1)).toBe(`show ${name} --json --show-defaults`)
 })
 
+test('each reading shows whether an adjust lets a Primary read its own suspect replica again', async () => {
+  const { folder, drbd, before } = await start({ count: 32 })
+  const name = before.resources.find(({ role }) => role === 'Primary')?.name
+  const file = join(folder, 'show', name)
+  const shown = readFileSync(file, 'utf8')
+  const prefersRemoteAfter = async (value: string, read: () => Promise<unknown>) => {
+    writeFileSync(file, shown.replace('"disk": "none"', `"disk": { "read-balancing": "${value}" }`))
+    await read()
+    return named((drbd.snapshot() as KnownDrbd).shown, name)?.prefersRemote
+  }
+  expect(await prefersRemoteAfter('prefer-remote', () => drbd.execute({ kind: 'prefer-remote', resource: name, minors: [1] }))).toBe(true)
+  expect(await prefersRemoteAfter('prefer-local', () => drbd.refresh())).toBe(false)
+})
+
 test('the expected effect of a command needs no reading of the options, and any other change does', async () => {
   const { volumes, drbd, calls, name, other } = await start()
   const shows = () => calls().filter((call) => call.startsWith('show'))

@@ -312,7 +312,7 @@ export class LocalDrbd implements Drbd {
    */
   #needsOptions(wanted: Wanted, before: KnownDrbd, resource: Resource): boolean {
     const known = named(before.resources, resource.name)
-    if (known === undefined || wanted.options.has(resource.name) || hasUnreadPeer(resource, named(before.shown, resource.name))) return true
+    if (known === undefined || wanted.options.has(resource.name) || avoidsReplica(resource, named(before.shown, resource.name))) return true
     return !isSameSetting(resource, known) && !isSameSetting(resource, expectedAfter(this.#commands.get(resource.name), known, resource))
   }
 
@@ -383,7 +383,8 @@ function confirmedAt(nowMs: number, snapshot: DrbdSnapshot, readEveryMs: number)
   return isRecent && isHealthy ? { ...snapshot, readAtMs: nowMs } : undefined
 }
 
-const hasUnreadPeer = (resource: Resource, shown: ShownResource | undefined): boolean =>
+const avoidsReplica = (resource: Resource, shown: ShownResource | undefined): boolean =>
+  (resource.role === 'Primary' && shown?.prefersRemote === true) ||
   resource.connections.some(
     (one) => mayServeReads(one) && shown?.connections.some(({ peer, allowRemoteRead }) => peer === one.peer && allowRemoteRead === false),
   )
@@ -404,7 +405,8 @@ const stateOf = (resource: Resource | undefined): string | undefined =>
 const isSameState = (a: Resource, b: Resource | undefined): boolean => a === b || stateOf(a) === stateOf(b)
 
 /** The same without what its writes change. The requests in flight differ in most readings of a busy volume. */
-const settingOf = (resource: Resource): string | undefined => stateOf(resource)?.replaceAll(/,"heldAtKib":\d+|,"hasWritten":true/g, '')
+const settingOf = (resource: Resource): string | undefined =>
+  stateOf(resource)?.replaceAll(/,"(?:heldAt|written)Kib":\d+|,"hasWritten":true/g, '')
 
 const isSameSetting = (a: Resource, b: Resource): boolean => a === b || settingOf(a) === settingOf(b)
 

@@ -169,13 +169,14 @@ function isSuspectPeer({ resource, suspects, unread, late, reportOf }: RepairVie
   return suspects.has(peer) || late.has(peer) || (unread.has(peer) && end?.isOwnUpToDate !== true && end?.isClient !== true && !isResyncing)
 }
 
-/** A diskless node must not read from a suspect replica, unless that is its last one. A pod can open the volume at any time. */
+/** A node that reads from its peers must not read a suspect replica, unless that is its last one. A pod can open the volume at any time. */
 export function mayStopReading(view: RepairView): boolean {
   const { resource, shown, unread } = view
   // Options that could not be read do not turn reads on.
   const isReadable = (one: Connection): boolean =>
     !isSuspectPeer(view, one.peer) && !unread.has(one.peer) && isConnectedUpToDate(one) && (!shown || canStopReads(shown, one))
-  return isDiskless(resource) && resource.connections.some(isReadable)
+  const readsFromPeers = hasDisk(resource, 'Diskless') || hasDisk(resource, 'Inconsistent') || shown?.prefersRemote === true
+  return readsFromPeers && resource.connections.some(isReadable)
 }
 
 /** A suspicion without any mark usually ends within seconds, and orders no copy. That replica is better than one that needs a full copy. */
@@ -237,7 +238,7 @@ export function planReads(view: RepairView, isAboutToThaw: boolean): Run | undef
 export function planResume({ resource, shown, suspects, late, reportOf }: RepairView): Run | undefined {
   const { name, role, suspended, volumes, connections, mayBeFrozen } = resource
   const lacksOnlyData = suspended.noData && !suspended.fencing && !suspended.user && !suspended.quorum && mayBeFrozen !== true
-  if (role !== 'Primary' || !isDiskless(resource) || !lacksOnlyData || volumes[0] === undefined) return undefined
+  if (role !== 'Primary' || !lacksOnlyData || volumes[0] === undefined) return undefined
   const read = connections.filter((one) => isConnectedUpToDate(one) && optionsOf(shown, one)?.allowRemoteRead === true)
   const isSound = ({ peer }: Connection): boolean => !suspects.has(peer) && !late.has(peer) && reportOf(peer)?.[0]?.isOwnUpToDate === true
   if (read.length === 0 || !read.every(isSound)) return undefined

@@ -53,7 +53,8 @@ interface Content {
 export function readOn(volume: Mesh, node: number, isOrdered: boolean, isFenced: (node: number) => boolean): Content {
   const side = meshSideOn(volume, node)
   // DRBD reads these in turn, so the worst one counts.
-  const remotes = side?.prefersRemote === true ? linkedPeers(volume, side).filter(({ disk }) => disk === 'UpToDate') : []
+  const isReadable = ({ disk, node: peer }: MeshSide): boolean => disk === 'UpToDate' && endTo(side as MeshSide, peer)?.isUnread !== true
+  const remotes = side?.prefersRemote === true ? linkedPeers(volume, side).filter(isReadable) : []
   const feed = remotes.find(({ head }) => !contains(head, volume.binding)) ?? remotes[0] ?? (side && feedOf(volume, side))
   // A diskless node reads from any connected replica. A failover has checked that against the fenced ones.
   const isAwaited = ({ head, node: other, isUp }: Mesh['sides'][number]): boolean =>
