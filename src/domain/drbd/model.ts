@@ -158,6 +158,8 @@ export interface Resource {
   readonly heldAtKib?: number
   /** It has no disk, and has sent a write over one of its present connections. */
   readonly hasWritten?: true
+  /** Set while it has a disk, and is connected to a second Primary: how much both have written to that disk. */
+  readonly writtenKib?: number
   readonly volumes: readonly Volume[]
   readonly connections: readonly Connection[]
   /** How often events2 reported a local disk as Inconsistent. */

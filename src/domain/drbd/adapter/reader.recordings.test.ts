@@ -46,6 +46,18 @@ describe('the recordings', () => {
     expect(texts.map((text) => answer.parse([Buffer.from(text)])[0]?.hasWritten)).toEqual([undefined, true])
   })
 
+  test('show the writes of a replica only beside a second Primary', () => {
+    const answer = repeatedStatus()
+    const alone = drbdFixture('healthy.status-9.34').replace('"role": "Secondary"', '"role": "Primary"')
+    const migrating = alone.replace('"peer-role": "Secondary"', '"peer-role": "Primary"')
+    const texts = [alone, migrating, migrating.replace('"written": 23300', '"written": 23304')]
+    expect(texts.map((text) => answer.parse([Buffer.from(text)]).find(({ role }) => role === 'Primary')?.writtenKib)).toEqual([
+      undefined,
+      23_300,
+      23_304,
+    ])
+  })
+
   test('show a request that waits for no peer, and whether writes still flow', () => {
     const answer = repeatedStatus()
     const idle = drbdFixture('hanging-write.a2.status').replace(/"sent":\d+/g, '"sent":0')

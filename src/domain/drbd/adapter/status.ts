@@ -25,12 +25,14 @@ export function parseStatus(text: string): readonly Resource[] {
   return refuseTwins('status', 'the resource name', resources, ({ name }) => name).toSorted((a, b) => (a.name < b.name ? -1 : 1))
 }
 
-/** The counters that change with each read or write. The model needs only whether `sent` is 0, and its value while a request is held. */
+/** The counters that change with each read or write. The model needs only whether `sent` is 0, and values where `needsCounters`. */
 const IO_COUNTERS = /"(?:read|written|received|(?:al|bm)-writes|lower-pending|unacked|(?:ap|rs)-in-flight)": *\d+|"sent": *[1-9]\d*/g
+
+const needsCounters = (resource: Resource): boolean => holdsRequest(resource) || resource.writtenKib !== undefined
 
 /** `parseStatus` for repeated readings. It returns the same list if only counters changed that the model does not need. */
 export const repeatedStatus = (): RepeatedAnswer<readonly Resource[]> =>
-  new RepeatedAnswer(parseStatus, { ignored: IO_COUNTERS, unless: (resources) => resources.some(holdsRequest) })
+  new RepeatedAnswer(parseStatus, { ignored: IO_COUNTERS, unless: (resources) => resources.some(needsCounters) })
 
 function readResource(json: JsonReader): Resource {
   const suspended = {
@@ -46,15 +48,18 @@ function readResource(json: JsonReader): Resource {
   const peerDevices = diskless.length === 0 ? [] : json.allObjects('connections').flatMap((one) => one.allObjects('peer_devices'))
   refuseTwins('status', `${json.path}.connections`, connections, ({ peerNodeId }) => peerNodeId)
   refuseTwins('status', `${json.path}.connections`, connections, ({ peer }) => peer)
+  const role = json.oneOf('role', roles)
+  const isSecondPrimary = role === 'Primary' && connections.some(({ peerRole }) => peerRole === 'Primary')
   return {
     name: json.text('name'),
-    role: json.oneOf('role', roles),
+    role,
     suspended,
     forceIoFailures: json.has('force-io-failures') && json.boolean('force-io-failures'),
     ...(suspended.noData && total(devices, 'upper-pending') > 0 && { hasStrandedRequests: true }),
     ...(suspended.fencing && total(devices, 'upper-pending') > 0 && { hasFrozenRequests: true }),
     ...(total(diskless, 'upper-pending') > total(peerDevices, 'pending') && { heldAtKib: total(peerDevices, 'sent') }),
     ...(total(peerDevices, 'sent') > 0 && { hasWritten: true }),
+    ...(isSecondPrimary && diskless.length === 0 && { writtenKib: total(devices, 'written') }),
     volumes: volumes.toSorted(byVolume),
     connections: connections.toSorted(byPeerNodeId),
   }

@@ -82,7 +82,13 @@ export class VolumeReview {
     const [nowMs, now] = [this.#options.nowMs(), this.#membership()]
     const reportOf = (peer: string) => now && this.#options.peers.on(volume.name, peer as NodeId, now, nowMs)
     volume.kill = nextKill(volume.kill, { resource, mirrors: saved.mirrors, reportOf, nowMs })
-    const reading = { resource, memory: saved.memory, primaries: () => this.#otherPrimaries(volume.name), nowMs }
+    const reading = {
+      resource,
+      memory: saved.memory,
+      isSuspect: saved.suspicion !== undefined,
+      primaries: () => this.#otherPrimaries(volume.name),
+      nowMs,
+    }
     if (!this.#options.state().brakes.isDryRun) volume.migrationTarget = nextMigrationTarget(volume.migrationTarget, reading)
     if (!saved.frozen && (resource.role !== 'Primary' || isAllConnected(resource))) return
     const { volumes } = this.#options

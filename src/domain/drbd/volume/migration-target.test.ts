@@ -19,6 +19,7 @@ interface Change {
   readonly agesMs?: Readonly<Record<string, number>>
   readonly isSourceFrozen?: boolean
   readonly hasFrozenRequests?: boolean
+  readonly isSuspect?: boolean
   readonly earlier?: Ends
   readonly own?: Parameters<typeof volumeWith>[1]
 }
@@ -26,13 +27,14 @@ interface Change {
 const next = (
   before: MigrationTarget,
   ends: Ends,
-  { agesMs = { b2: 1_000 }, isSourceFrozen = false, hasFrozenRequests = true, earlier = CONNECTED, own }: Change = {},
+  { agesMs = { b2: 1_000 }, isSourceFrozen = false, hasFrozenRequests = true, isSuspect = false, earlier = CONNECTED, own }: Change = {},
 ): MigrationTarget =>
   nextMigrationTarget(before, {
     resource: volumeWith(ends, { role: 'Primary', disk: 'Diskless', ...own }),
     memory: read(read(new Map(), CONNECTED), earlier),
     primaries: () =>
       new Map(Object.entries(agesMs).map(([node, ageMs]) => [node, { receivedAtMs: -ageMs, isFrozen: isSourceFrozen, hasFrozenRequests }])),
+    isSuspect,
     nowMs: 0,
   })
 
@@ -62,6 +64,18 @@ describe('a target with a disk', () => {
       frozenFor(MAX_FROZEN_MIGRATION_MS - 1),
       'aborted',
     ])
+  })
+
+  test.each([{ writtenKib: 8 }, { hasFrozenRequests: true as const }])('counts anew if it shows I/O of its own: %o', (io) => {
+    const before = { ...frozenFor(MAX_FROZEN_MIGRATION_MS), writtenKib: 4 }
+    const after = (change) => next(before, CUT, { own: { ...own, writtenKib: 4, ...change }, isSourceFrozen: true })
+    expect([after(io), after({})]).toMatchObject([{ frozenSinceMs: undefined }, 'aborted'])
+  })
+
+  test('aborts at its promotion if its replica is suspect, and DRBD shows the source as Primary', () => {
+    const beside = { a1: {}, b2: { peerRole: 'Primary' } } as const
+    const after = (before: MigrationTarget, ends: Ends) => next(before, ends, { own, isSuspect: true })
+    expect([after(SECONDARY, beside), after(TARGET, beside), after(SECONDARY, CONNECTED)]).toEqual(['aborted', TARGET, TARGET])
   })
 
   test.each<[string, Change]>([

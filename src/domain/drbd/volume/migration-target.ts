@@ -1,16 +1,17 @@
 /**
- * Aborts a live migration that has lost a replica (docs/protocol/freeze-mode.md, "Live migration"). Pure.
+ * Aborts a live migration that has lost a replica, or whose target has a suspect one (docs/protocol/freeze-mode.md, "Live migration"). Pure.
  *
- * The other side can then start a data generation that this one misses. When such a diskless Primary reconnects, DRBD 9.3.3 gives the
+ * After a loss, the other side can start a data generation that this one misses. When such a diskless Primary reconnects, DRBD 9.3.3 gives the
  * replica its older generation, leaves writes off that replica for a moment, and resyncs the others from it. If the target has a disk,
  * DRBD can decline the source's reconnect for as long as both are Primary.
  *
  *   state        event                                                             next state
  *   any          this node is Secondary                                            secondary
+ *   secondary    it is Primary beside another Primary, and its replica is suspect  aborted: its pods are killed
  *   secondary    it is Primary beside another Primary                              target of that source
  *   target       it writes without a disk, or the source is Secondary or fenced    none: the VM runs here
- *   target       it has no disk, either loses a replica, and the source is heard   aborted: its pods are killed
- *   target       the source has reported frozen requests for long                  aborted
+ *   target       it has no disk, either loses a replica, and the source is heard   aborted
+ *   target       it is idle, and the source has reported frozen requests for long  aborted
  *   aborted      they are killed                                                   killed: it is demoted by force
  */
 import { connectionTo, hasDisk, isDisklessPeer, type Resource } from '../model.ts'
@@ -23,6 +24,7 @@ interface Candidate {
   readonly promotedAtMs?: number
   /** When the first of the source's reports arrived that have shown frozen requests without a gap. */
   readonly frozenSinceMs?: number | undefined
+  readonly writtenKib?: number | undefined
   /** `hasWritten` was set before its promotion, because the VM ran here earlier. It then says nothing about the handover. */
   readonly hasOldWrites: boolean
 }
@@ -41,13 +43,15 @@ export interface TargetReading {
   readonly resource: Resource
   /** As it was before this reading. */
   readonly memory: ReplicaMemory | undefined
+  readonly isSuspect: boolean
   /** The other nodes whose last report calls them Primary, unless they were fenced since. Two diskless nodes have no connection. */
   readonly primaries: () => ReadonlyMap<string, OtherPrimary>
   readonly nowMs: number
 }
 
-export function nextMigrationTarget(before: MigrationTarget, { resource, memory, primaries, nowMs }: TargetReading): MigrationTarget {
-  const { role, connections, hasWritten = false } = resource
+export function nextMigrationTarget(before: MigrationTarget, reading: TargetReading): MigrationTarget {
+  const { resource, memory, isSuspect, primaries, nowMs } = reading
+  const { role, connections, hasWritten = false, writtenKib } = resource
   if (role !== 'Primary') return { hasOldWrites: hasWritten }
   if (typeof before !== 'object') return before
   if (hasWritten && !before.hasOldWrites) return undefined
@@ -60,17 +64,20 @@ export function nextMigrationTarget(before: MigrationTarget, { resource, memory,
   const isHeard = (node: string): boolean => nowMs - (primaryAtMs(node) ?? -Infinity) <= REPORT_AGE_MS
   const { promotedAtMs = nowMs, source = [...connections.map(({ peer }) => peer), ...reported.keys()].find(isHeard) } = before
   if (source === undefined || primaryAtMs(source) === undefined) return undefined
+  // A VM would block the repair. Only at the promotion is it certain that the VM has not moved yet.
+  if (isSuspect && before.source === undefined && connectionTo(resource, source)?.peerRole === 'Primary') return 'aborted'
   const report = reported.get(source)
   // An earlier report may be from a cut that has ended.
   const isSourceFrozen = report?.isFrozen === true && report.receivedAtMs > promotedAtMs
   const hasLostReplica = connections.some(
     (one) => one.connectionState !== 'Connected' && !isDisklessPeer(one) && wasConnected(memory, one.peer),
   )
-  // A replica's counters do not show its own writes. But a source with requests in flight has not handed its VM over.
-  const isStuck = isSourceFrozen && report.hasFrozenRequests && nowMs - report.receivedAtMs <= REPORT_AGE_MS
+  // A replica also counts the writes of its source. While that is frozen, any write or request shows that the VM runs here.
+  const isIdle = writtenKib === before.writtenKib && resource.hasFrozenRequests !== true
+  const isStuck = isIdle && isSourceFrozen && report.hasFrozenRequests && nowMs - report.receivedAtMs <= REPORT_AGE_MS
   const frozenSinceMs = isStuck ? (before.frozenSinceMs ?? report.receivedAtMs) : undefined
   const isDue = hasDisk(resource, 'Diskless')
     ? hasLostReplica || isSourceFrozen
     : (report?.receivedAtMs ?? 0) - (frozenSinceMs ?? Infinity) >= MAX_FROZEN_MIGRATION_MS
-  return isDue && isHeard(source) ? 'aborted' : { ...before, source, promotedAtMs, frozenSinceMs }
+  return isDue && isHeard(source) ? 'aborted' : { ...before, source, promotedAtMs, frozenSinceMs, writtenKib }
 }
