@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest'
 import { checkReads } from '../../src/testbed/sim/observer/repairs.ts'
 import { bindPod } from '../../src/testbed/sim/world/api.ts'
-import { attachUser } from '../../src/testbed/sim/world/mesh-changes.ts'
+import { attachUser, runMeshCommand } from '../../src/testbed/sim/world/mesh-changes.ts'
 import { loseEnd } from '../../src/testbed/sim/world/mesh-kernel.ts'
 import {
   endTo,
@@ -417,4 +417,56 @@ test('a replica that was lost before the first write of a VM is checked while th
   await site.waitUntil(() => site.members[A1]?.standing === 'fenced', 60_000)
   await site.wait(2_000)
   expect([site.writers, site.world.counts.get('drbd get-gi')]).toEqual([['a2'], 2])
+})
+
+test('a VM does not read a replica whose resync ended just as it was cut off, even if the agent of its source is down', async () => {
+  const site = await siteOf({ volumes: [{ home: 'a2', replicas: ['a1', 'b1'] }] })
+  const [volume] = site.world.volumes as [Mesh]
+  const target = meshSideOn(volume, B1) as MeshSide
+  replaceDisk(site, 'b1', 60_000)
+  await site.wait(5_000)
+  await cutStorage(site, 'b1', 'a2', 250)
+  target.syncedAtMs = 0
+  await site.wait(250)
+  site.apply({ kind: 'install', target: 'a1', backMs: 12_000 })
+  await cutStorage(site, 'b1', 'a1', 5_000)
+  expect([target.disk, hasGap(target), site.writers]).toEqual(['UpToDate', true, ['a2']])
+  site.apply({ kind: 'heal' })
+  await site.waitUntil(() => endTo(target, A2)?.connection === 'Connected', 10_000)
+  expect(staleReaders(site)).toEqual([])
+})
+
+test('a replica that caught up during a freeze is suspect if the writer loses the other one before its agent has reported marks', async () => {
+  const site = await siteOf({ volumes: [{ home: 'a2', replicas: ['a1', 'b1'] }], resyncMs: [0, 0] })
+  const [volume] = site.world.volumes as [Mesh]
+  await cutStorage(site, 'a2', 'b1', 5_000)
+  await cutStorage(site, 'a2', 'a1', 5_000)
+  site.apply({ kind: 'install', target: 'a1', backMs: 60_000 })
+  site.apply({ kind: 'heal' })
+  await site.waitUntil(() => hasGap(meshSideOn(volume, B1) as MeshSide), 10_000)
+  await site.wait(1_000)
+  site.apply({ kind: 'power-off', target: 'a1' })
+  await site.wait(5_000)
+  expect(site.suspects).toEqual(['vm0 on b1'])
+})
+
+test('a migration to the node of a suspect replica is aborted', async () => {
+  const site = await withSuspectsOnB1()
+  site.apply({ kind: 'unfence', target: 'b1' })
+  await site.wait(60_000)
+  site.apply({ kind: 'migrate', vm: 5, to: 'b1' })
+  await site.wait(10_000)
+  expect([site.writers[5], site.world.counts.get('migrations begun')]).toEqual(['a2', 1])
+})
+
+test('one of three replicas is repaired if it lacks the writes that hung at a demotion, and no node is fenced at its return', async () => {
+  const site = await siteOf({ fullCopyMs: 10_000, volumes: [{ home: 'a2', replicas: ['a1', 'a2', 'b1'] }] })
+  const [volume] = site.world.volumes as [Mesh]
+  await cutStorage(site, 'a', 'b', 4_000)
+  runMeshCommand(volume, meshSideOn(volume, A2) as MeshSide, { kind: 'secondary-force', resource: 'vm0' }, site.world.timeline.nowMs)
+  await site.wait(4_000)
+  expect(volume.sides.map(({ unsharedWrite }) => unsharedWrite)).toEqual(['marked', 'marked', undefined])
+  site.apply({ kind: 'heal' })
+  await site.wait(60_000)
+  expect([site.harm([]).copiedKib > 0, site.suspects]).toEqual([true, []])
 })

@@ -140,6 +140,12 @@ describe('a peer is accused', () => {
       expect([...resynced, ...asItWas]).toEqual([undefined, undefined, undefined, 'full'])
     })
 
+    test('for those of a demotion even beside a third replica, unless later writes may have caused a resync from that one', () => {
+      const [previous, lackingUnshared] = [withB1({ ...AWAY, outOfSyncKib: 4 }, {}, {}), new Set(['b1'])]
+      const states = [{ lackingUnshared }, { lackingUnshared, awaitingResync: lackingUnshared }]
+      expect(states.map((before) => need(withB1({}, {}, {}), { previous }, before))).toEqual(['full', undefined])
+    })
+
     test('also for those of a demotion, if this node is not fenced at the return, or the peer is too', () => {
       expect([[], ['b1'], ['a1', 'b1']].map((fenced) => needIf(DEMOTED, fenced))).toEqual(['full', 'full', 'full'])
     })

@@ -12,7 +12,7 @@
  *   a replica   DRBD resynced the peer from this replica, which is suspect                           a full copy
  *   a replica   an operator chose this replica although it was suspect, or differed                  a full copy
  *   a replica   the peer's agent kept a suspicion, and has lost its state directory since            a full copy
- *   a writer    it resumed without the peer in the old data generation (old-generation.ts)           a full copy
+ *   a writer    it wrote without the peer in that peer's data generation (old-generation.ts)         a full copy
  *
  * A disturbance turns `marks` into a full copy, as it does for a suspicion.
  */
@@ -120,12 +120,14 @@ export function nextAccusations(
     // A failover depends on the survivor, so the fenced replica is repaired instead.
     const givesWay = isFenced(self) && !isFenced(peer)
     if (wasLacking && givesWay && !mayFollow) givesWayTo.add(peer)
+    // Without a later write there is no new generation, so no third replica has resynced the peer either.
+    const isLeftDiffering = wasLacking && !givesWay && !wasAwaited && !mayFollow
     const needsResync = wasAwaited || (wasLacking && !givesWay)
     // That erased a writer's marks, even if no reading shows the connection. A resync that follows copies too little.
     const isErased =
       resource.role === 'Primary' && before.awaitingResync?.has(peer) === true && isNew(connection.signals?.metWithoutResync, reading)
     const known = before.accused?.get(peer)
-    const seen = isDiskless(resource) ? undefined : sighting(connection, needsResync && !isUndecided, isErased, reading)
+    const seen = isDiskless(resource) ? undefined : sighting(connection, needsResync && !isUndecided, isErased || isLeftDiffering, reading)
     const found = seen && known?.need !== 'full' ? { ...seen, signal: known?.signal ?? seen.signal, atMs: nowMs } : known
     if (found === undefined) continue
     const accusation = found.need === 'marks' && isDisturbedAfter(found.signal, reading) ? { ...found, need: 'full' as const } : found
@@ -183,7 +185,7 @@ export function lastingAccusations(accused: Accusations['accused']): Accusations
 function sighting(
   connection: Connection,
   wasAwaited: boolean,
-  isErased: boolean,
+  isUnmarked: boolean,
   reading: AccusationReading,
 ): Omit<Accusation, 'atMs'> | undefined {
   const { resource, previous, reportOf } = reading
@@ -204,7 +206,7 @@ function sighting(
   const isAccusedByClient = resource.connections.some((one) => isDisklessPeer(one) && accusationIn(endTo(reportOf(one.peer), peer)))
   const adopted = reportOf(peer)?.ends[0]?.repair?.suspicion
   const isAdopted = adopted !== undefined
-  if (isErased || (wasAwaited && isLeftAlone) || (isAccusedByClient && !isAdopted)) return { need: 'full', signal }
+  if (isUnmarked || (wasAwaited && isLeftAlone) || (isAccusedByClient && !isAdopted)) return { need: 'full', signal }
   const isCopiedTo = isResynced(connection, reading) && isSyncedFromHere(connection) && markedKib(connection) > 0
   if (reading.isSuspect && isCopiedTo && adopted !== 'full') return { need: 'full', signal }
   if (rise !== undefined) return { need: 'marks', signal: rise }
