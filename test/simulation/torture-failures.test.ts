@@ -436,7 +436,10 @@ test('a VM does not read a replica whose resync ended just as it was cut off, ev
   expect(staleReaders(site)).toEqual([])
 })
 
-test('a replica that caught up during a freeze is suspect if the writer loses the other one before its agent has reported marks', async () => {
+test.each([
+  ['that replica is lost', { kind: 'power-off', target: 'a1' }],
+  ['the agent of the writer restarts', { kind: 'install', target: 'a2', backMs: 1_000 }],
+])('a replica that caught up during a freeze becomes suspect without the agent of the other one, even if %s', async (_, fault) => {
   const site = await siteOf({ volumes: [{ home: 'a2', replicas: ['a1', 'b1'] }], resyncMs: [0, 0] })
   const [volume] = site.world.volumes as [Mesh]
   await cutStorage(site, 'a2', 'b1', 5_000)
@@ -445,9 +448,9 @@ test('a replica that caught up during a freeze is suspect if the writer loses th
   site.apply({ kind: 'heal' })
   await site.waitUntil(() => hasGap(meshSideOn(volume, B1) as MeshSide), 10_000)
   await site.wait(1_000)
-  site.apply({ kind: 'power-off', target: 'a1' })
-  await site.wait(5_000)
-  expect(site.suspects).toEqual(['vm0 on b1'])
+  site.apply(fault)
+  await site.wait(20_000)
+  expect([site.suspects, staleReaders(site)]).toEqual([['vm0 on b1'], []])
 })
 
 test('a migration to the node of a suspect replica is aborted', async () => {
@@ -469,4 +472,19 @@ test('one of three replicas is repaired if it lacks the writes that hung at a de
   site.apply({ kind: 'heal' })
   await site.wait(60_000)
   expect([site.harm([]).copiedKib > 0, site.suspects]).toEqual([true, []])
+})
+
+test('a VM on a resync target does not read a suspect replica', async () => {
+  const site = await siteOf({ volumes: [{ home: 'a2', replicas: ['a1', 'a2', 'b1'] }] })
+  const [volume] = site.world.volumes as [Mesh]
+  const writer = meshSideOn(volume, A2) as MeshSide
+  site.apply({ kind: 'suspension', isSuspended: true })
+  site.apply({ kind: 'storage', target: 'a2', how: 'disk-fails' })
+  await site.wait(3_000)
+  site.apply({ kind: 'storage', target: 'b1', how: 'skip' })
+  await site.wait(5_000)
+  site.apply({ kind: 'storage', target: 'a2', how: 'disk-replaced' })
+  writer.syncedAtMs = HOUR_MS
+  await site.wait(10_000)
+  expect([writer.disk, site.suspects.includes('vm0 on b1'), endTo(writer, B1)?.isUnread]).toEqual(['Inconsistent', true, true])
 })

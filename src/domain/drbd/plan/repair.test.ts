@@ -303,7 +303,7 @@ test('a diskless Secondary does not return to a suspect replica while the other 
 
 test('a node with a disk stops reading a suspect replica only if it does not read its own disk', () => {
   const commandOf = (disk, prefersRemote = false) => {
-    const resource = volumeWith({ a1: {}, b1: {} }, { disk })
+    const resource = volumeWith({ a1: disk === 'Inconsistent' ? { replicationState: 'SyncTarget' } : {}, b1: {} }, { disk })
     return planReads(viewOf('a2', resource, { shown: { ...shownOf(resource), prefersRemote } }), false)?.command.kind
   }
   expect([commandOf('Inconsistent'), commandOf('UpToDate', true), commandOf('UpToDate')]).toEqual(['reads-off', 'reads-off', undefined])
@@ -317,7 +317,8 @@ describe('a writer that is suspended for lack of data', () => {
 
   test('resumes once it reads a replica that is not suspect', () => {
     expect(resume(writer())).toEqual({ kind: 'resume-io', resource: 'pvc-1', minor: 1000 })
-    expect(resume(writer({ disk: 'Inconsistent' }))?.kind).toBe('resume-io')
+    const target = { role: 'Primary', disk: 'Inconsistent', suspended: SUSPENDED } as const
+    expect(resume(volumeWith({ b1: { replicationState: 'SyncTarget' } }, target))?.kind).toBe('resume-io')
   })
 
   test.each([

@@ -16,6 +16,7 @@ import {
   isWriterWithoutDisk,
   markedKib,
   type Resource,
+  servesReads,
 } from '../model.ts'
 import type { BitmapUuid } from '../volume/bitmap-uuids.ts'
 import { isFreezing, optionsOf } from '../volume/freeze-mode.ts'
@@ -174,7 +175,7 @@ export function mayStopReading(view: RepairView): boolean {
   const { resource, shown, unread } = view
   // Options that could not be read do not turn reads on.
   const isReadable = (one: Connection): boolean =>
-    !isSuspectPeer(view, one.peer) && !unread.has(one.peer) && isConnectedUpToDate(one) && (!shown || canStopReads(shown, one))
+    !isSuspectPeer(view, one.peer) && !unread.has(one.peer) && servesReads(one) && (!shown || canStopReads(shown, one))
   const readsFromPeers = hasDisk(resource, 'Diskless') || hasDisk(resource, 'Inconsistent') || shown?.prefersRemote === true
   return readsFromPeers && resource.connections.some(isReadable)
 }
@@ -239,7 +240,7 @@ export function planResume({ resource, shown, suspects, late, reportOf }: Repair
   const { name, role, suspended, volumes, connections, mayBeFrozen } = resource
   const lacksOnlyData = suspended.noData && !suspended.fencing && !suspended.user && !suspended.quorum && mayBeFrozen !== true
   if (role !== 'Primary' || !lacksOnlyData || volumes[0] === undefined) return undefined
-  const read = connections.filter((one) => isConnectedUpToDate(one) && optionsOf(shown, one)?.allowRemoteRead === true)
+  const read = connections.filter((one) => servesReads(one) && optionsOf(shown, one)?.allowRemoteRead === true)
   const isSound = ({ peer }: Connection): boolean => !suspects.has(peer) && !late.has(peer) && reportOf(peer)?.[0]?.isOwnUpToDate === true
   if (read.length === 0 || !read.every(isSound)) return undefined
   const command = { kind: 'resume-io', resource: name, minor: volumes[0].minor } as const

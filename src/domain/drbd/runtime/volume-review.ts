@@ -77,16 +77,17 @@ export class VolumeReview {
   }
 
   /** Records whether a Primary waits for a replica, and whether its pods must be paused or killed. It needs the memory from before the reading. */
-  writer(volume: UpVolume): void {
+  writer(volume: UpVolume, readAtMs: number): void {
     const { resource, shown, saved } = volume
     const [nowMs, now] = [this.#options.nowMs(), this.#membership()]
     const reportOf = (peer: string) => now && this.#options.peers.on(volume.name, peer as NodeId, now, nowMs)
-    volume.kill = nextKill(volume.kill, { resource, mirrors: saved.mirrors, reportOf, nowMs })
+    volume.kill = nextKill(volume.kill, { resource, mirrors: saved.mirrors, unread: saved.unread, reportOf, nowMs })
     const reading = {
       resource,
       memory: saved.memory,
       isSuspect: saved.suspicion !== undefined,
       primaries: () => this.#otherPrimaries(volume.name),
+      readAtMs,
       nowMs,
     }
     if (!this.#options.state().brakes.isDryRun) volume.migrationTarget = nextMigrationTarget(volume.migrationTarget, reading)

@@ -146,6 +146,12 @@ describe('a peer is accused', () => {
       expect(states.map((before) => need(withB1({}, {}, {}), { previous }, before))).toEqual(['full', undefined])
     })
 
+    test('not for those of a demotion if both other replicas lack them, even when they return one after the other', () => {
+      const away = { ...AWAY, outOfSyncKib: 4 }
+      const first = next(withB1(away, {}, {}), { previous: withB1(away, {}, away) }, { lackingUnshared: new Set(['a2', 'b1']) })
+      expect([first.accused, need(withB1({}, {}, {}), { previous: withB1(away, {}, {}) }, first)]).toEqual([undefined, undefined])
+    })
+
     test('also for those of a demotion, if this node is not fenced at the return, or the peer is too', () => {
       expect([[], ['b1'], ['a1', 'b1']].map((fenced) => needIf(DEMOTED, fenced))).toEqual(['full', 'full', 'full'])
     })

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import { AWAY, type End, volumeWith } from '../../../../test/support/repair-readings.ts'
 import { NO_STATEMENTS } from '../site/reports.ts'
-import { MAX_FROZEN_MIGRATION_MS } from '../times.ts'
+import { MAX_FROZEN_MIGRATION_MS, MIN_HANDOVER_MS } from '../times.ts'
 import { remember, type ReplicaMemory } from './memory.ts'
 import { type MigrationTarget, nextMigrationTarget } from './migration-target.ts'
 
@@ -35,6 +35,7 @@ const next = (
     primaries: () =>
       new Map(Object.entries(agesMs).map(([node, ageMs]) => [node, { receivedAtMs: -ageMs, isFrozen: isSourceFrozen, hasFrozenRequests }])),
     isSuspect,
+    readAtMs: -500,
     nowMs: 0,
   })
 
@@ -72,10 +73,13 @@ describe('a target with a disk', () => {
     expect([after(io), after({})]).toMatchObject([{ frozenSinceMs: undefined }, 'aborted'])
   })
 
-  test('aborts at its promotion if its replica is suspect, and DRBD shows the source as Primary', () => {
+  test('aborts if its replica was suspect just before its promotion, and DRBD shows the source as Primary', () => {
     const beside = { a1: {}, b2: { peerRole: 'Primary' } } as const
-    const after = (before: MigrationTarget, ends: Ends) => next(before, ends, { own, isSuspect: true })
-    expect([after(SECONDARY, beside), after(TARGET, beside), after(SECONDARY, CONNECTED)]).toEqual(['aborted', TARGET, TARGET])
+    const [suspect, sound] = [true, false].map((isSuspect) => next(undefined, CONNECTED, { own: { ...own, role: 'Secondary' }, isSuspect }))
+    const seenLongAgo = { ...SECONDARY, suspectAtMs: -MIN_HANDOVER_MS - 1 }
+    const isAborted = (before: MigrationTarget, ends: Ends = beside) => next(before, ends, { own, isSuspect: true }) === 'aborted'
+    expect(isAborted(suspect)).toBe(true)
+    expect([isAborted(sound), isAborted(seenLongAgo), isAborted(suspect, CONNECTED)]).toEqual([false, false, false])
   })
 
   test.each<[string, Change]>([

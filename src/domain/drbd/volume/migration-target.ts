@@ -7,7 +7,7 @@
  *
  *   state        event                                                             next state
  *   any          this node is Secondary                                            secondary
- *   secondary    it is Primary beside another Primary, and its replica is suspect  aborted: its pods are killed
+ *   secondary    it has just become a second Primary, and its replica is suspect   aborted: its pods are killed
  *   secondary    it is Primary beside another Primary                              target of that source
  *   target       it writes without a disk, or the source is Secondary or fenced    none: the VM runs here
  *   target       it has no disk, either loses a replica, and the source is heard   aborted
@@ -15,7 +15,7 @@
  *   aborted      they are killed                                                   killed: it is demoted by force
  */
 import { connectionTo, hasDisk, isDisklessPeer, type Resource } from '../model.ts'
-import { MAX_FROZEN_MIGRATION_MS, REPORT_AGE_MS } from '../times.ts'
+import { MAX_FROZEN_MIGRATION_MS, MIN_HANDOVER_MS, REPORT_AGE_MS } from '../times.ts'
 import { type ReplicaMemory, wasConnected } from './memory.ts'
 
 interface Candidate {
@@ -27,6 +27,8 @@ interface Candidate {
   readonly writtenKib?: number | undefined
   /** `hasWritten` was set before its promotion, because the VM ran here earlier. It then says nothing about the handover. */
   readonly hasOldWrites: boolean
+  /** The last reading that showed it as Secondary with a suspect replica. */
+  readonly suspectAtMs?: number
 }
 
 /** It is not saved, so a restarted agent takes a Primary for the VM itself. */
@@ -44,15 +46,16 @@ export interface TargetReading {
   /** As it was before this reading. */
   readonly memory: ReplicaMemory | undefined
   readonly isSuspect: boolean
+  readonly readAtMs: number
   /** The other nodes whose last report calls them Primary, unless they were fenced since. Two diskless nodes have no connection. */
   readonly primaries: () => ReadonlyMap<string, OtherPrimary>
   readonly nowMs: number
 }
 
 export function nextMigrationTarget(before: MigrationTarget, reading: TargetReading): MigrationTarget {
-  const { resource, memory, isSuspect, primaries, nowMs } = reading
+  const { resource, memory, isSuspect, primaries, readAtMs, nowMs } = reading
   const { role, connections, hasWritten = false, writtenKib } = resource
-  if (role !== 'Primary') return { hasOldWrites: hasWritten }
+  if (role !== 'Primary') return { hasOldWrites: hasWritten, ...(isSuspect && { suspectAtMs: readAtMs }) }
   if (typeof before !== 'object') return before
   if (hasWritten && !before.hasOldWrites) return undefined
   const reported = primaries()
@@ -64,8 +67,9 @@ export function nextMigrationTarget(before: MigrationTarget, reading: TargetRead
   const isHeard = (node: string): boolean => nowMs - (primaryAtMs(node) ?? -Infinity) <= REPORT_AGE_MS
   const { promotedAtMs = nowMs, source = [...connections.map(({ peer }) => peer), ...reported.keys()].find(isHeard) } = before
   if (source === undefined || primaryAtMs(source) === undefined) return undefined
-  // A VM would block the repair. Only at the promotion is it certain that the VM has not moved yet.
-  if (isSuspect && before.source === undefined && connectionTo(resource, source)?.peerRole === 'Primary') return 'aborted'
+  // A VM would block the repair. If the agent is late, that VM may be here already.
+  if (nowMs - (before.suspectAtMs ?? -Infinity) <= MIN_HANDOVER_MS && connectionTo(resource, source)?.peerRole === 'Primary')
+    return 'aborted'
   const report = reported.get(source)
   // An earlier report may be from a cut that has ended.
   const isSourceFrozen = report?.isFrozen === true && report.receivedAtMs > promotedAtMs

@@ -101,6 +101,7 @@ describe('a replica that the writer had not been writing to', () => {
     const frozenAgain = volumeWith({ a1: AWAY, b1: {} }, { role: 'Primary', disk: 'Diskless', isFrozen: true })
     const states = [stateAt(2_000, { a1: {} }, frozenAgain), stateAt(14_001, {}), stateAt(14_001, marked)]
     expect(states).toEqual(['accused', 'accused', 'accused'])
+    expect(stateAt(2_000, { a1: {} }, volumeWith(both, { disk: 'Diskless' }))).toBe('accused')
     expect(stateAt(14_001, { ...marked, b1: { repair: { suspicion: 'marks' } } })).not.toBe('accused')
   })
 })

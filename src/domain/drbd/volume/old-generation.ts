@@ -25,7 +25,6 @@ export interface Mirrors {
   readonly peers: readonly string[]
   /** It has lost each of them since. */
   readonly hasLostAll: boolean
-  /** Not saved. */
   readonly late?: LateReplica | undefined
 }
 
@@ -33,7 +32,8 @@ export interface Mirrors {
 interface LateReplica {
   readonly peer: string
   readonly markedOn: string
-  readonly resumedAtMs: number
+  /** Not saved. A new process counts from its first reading. */
+  readonly resumedAtMs?: number
 }
 
 const isSuspended = ({ suspended, mayBeFrozen }: Resource): boolean =>
@@ -61,13 +61,13 @@ export function nextMirrors(before: Mirrors | undefined, reading: RepairReading,
   const isWriter = resource.role === 'Primary' && isDiskless(resource)
   const next = isWriter ? afterReading(before, reading, lastWriting) : { mirrors: undefined, leftOut: [] }
   if (before?.late === undefined) return next
-  const { peer, markedOn, resumedAtMs } = before.late
+  const { peer, markedOn, resumedAtMs = nowMs } = before.late
   const report = reportOf(markedOn)
   const settledAtMs = resumedAtMs + SUSPICION_SETTLE_MS
   const isAccountedFor = endTo(report, peer)?.repair?.hasMarks !== true || reportOf(peer)?.ends[0]?.repair?.suspicion !== undefined
   const isSettled = report !== undefined && report.receivedAtMs >= settledAtMs && isAccountedFor
-  const isUnwatched = !isSettled && (wasLost(markedOn, resource, lastWriting) || nowMs > settledAtMs + REPORT_AGE_MS)
-  const late = isSettled || isUnwatched ? undefined : before.late
+  const isUnwatched = !isSettled && (!isWriter || wasLost(markedOn, resource, lastWriting) || nowMs > settledAtMs + REPORT_AGE_MS)
+  const late = isSettled || isUnwatched ? undefined : { peer, markedOn, resumedAtMs }
   return { mirrors: next.mirrors && { ...next.mirrors, late }, leftOut: isUnwatched ? [...next.leftOut, peer] : next.leftOut }
 }
 

@@ -32,6 +32,7 @@ export function repairAsJson(saved: SavedVolume): object | undefined {
     lostMarks: listOf(saved.lostMarks),
     mirrors: listOf(mirrors?.peers),
     ...(mirrors?.hasLostAll === true && { hasLostAll: true }),
+    late: mirrors?.late && { peer: mirrors.late.peer, markedOn: mirrors.late.markedOn },
     unread: listOf(saved.unread),
     paused: listOf(saved.paused),
     prefersRemote: saved.prefersRemote,
@@ -82,6 +83,8 @@ export function repairOf(saved: SavedVolume, file: Fields, name: string, isSameB
   const { suspicion, rollbackSource, hasLostAll } = stored
   const chosenOver = accusedInFull(undefined, setOf(stored['chosenOver']) ?? [], -Infinity, true)
   const mirrors = isSameBoot ? setOf(stored['mirrors']) : undefined
+  const { peer: latePeer, markedOn } = fieldsOf(stored['late'] ?? {}, `repair.${name}.late`)
+  const late = typeof latePeer === 'string' && typeof markedOn === 'string' ? { peer: latePeer, markedOn } : undefined
   const unsavedMarks = setOf(stored['unsavedMarks'])
   const isOnlySource = stored['isOnlySource'] === true
   const erased = isSameBoot ? [] : [...(unsavedMarks ?? [])]
@@ -108,7 +111,7 @@ export function repairOf(saved: SavedVolume, file: Fields, name: string, isSameB
     unsavedMarks: isSameBoot ? unsavedMarks : undefined,
     isOnlySource: isSameBoot && isOnlySource ? true : undefined,
     lostMarks: setOf([...(setOf(stored['lostMarks']) ?? []), ...(isOnlySource ? [] : erased)]),
-    mirrors: mirrors && { peers: [...mirrors], hasLostAll: hasLostAll === true },
+    mirrors: mirrors && { peers: [...mirrors], hasLostAll: hasLostAll === true, ...(late && { late }) },
     // A reboot restores every option.
     unread: isSameBoot ? setOf(stored['unread']) : undefined,
     prefersRemote: isSameBoot && stored['prefersRemote'] === true ? true : undefined,
