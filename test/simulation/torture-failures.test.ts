@@ -473,18 +473,3 @@ test('one of three replicas is repaired if it lacks the writes that hung at a de
   await site.wait(60_000)
   expect([site.harm([]).copiedKib > 0, site.suspects]).toEqual([true, []])
 })
-
-test('a VM on a resync target does not read a suspect replica', async () => {
-  const site = await siteOf({ volumes: [{ home: 'a2', replicas: ['a1', 'a2', 'b1'] }] })
-  const [volume] = site.world.volumes as [Mesh]
-  const writer = meshSideOn(volume, A2) as MeshSide
-  site.apply({ kind: 'suspension', isSuspended: true })
-  site.apply({ kind: 'storage', target: 'a2', how: 'disk-fails' })
-  await site.wait(3_000)
-  site.apply({ kind: 'storage', target: 'b1', how: 'skip' })
-  await site.wait(5_000)
-  site.apply({ kind: 'storage', target: 'a2', how: 'disk-replaced' })
-  writer.syncedAtMs = HOUR_MS
-  await site.wait(10_000)
-  expect([writer.disk, site.suspects.includes('vm0 on b1'), endTo(writer, B1)?.isUnread]).toEqual(['Inconsistent', true, true])
-})

@@ -203,10 +203,6 @@ export const isConnectedUpToDate = ({ connectionState, volumes }: Connection): b
   volumes.length > 0 &&
   volumes.every(({ peerDiskState, replicationState }) => peerDiskState === 'UpToDate' && mirrors.has(replicationState))
 
-/** Unlike `isConnectedUpToDate`, it includes the source of a resync to this node. */
-export const servesReads = (connection: Connection): boolean =>
-  connection.connectionState === 'Connected' && hasDisk(connection, 'UpToDate')
-
 /** Each write reaches the peer. An online verify changes nothing about that. */
 const mirrors: ReadonlySet<ReplicationState> = new Set(['Established', 'VerifyS', 'VerifyT'])
 
@@ -243,7 +239,7 @@ export const isComplete = (end: Resource | Connection): boolean => hasDisk(end, 
 
 /** DRBD reads from this peer if its option allows that, or may do so as soon as it connects. */
 export const mayServeReads = (connection: Connection): boolean =>
-  servesReads(connection) || (connection.connectionState === 'Connecting' && !hasDisk(connection, 'Inconsistent'))
+  isConnectedUpToDate(connection) || (connection.connectionState === 'Connecting' && !hasDisk(connection, 'Inconsistent'))
 
 /** Whether any volume of the connection is in one of these replication states. */
 export const isIn = ({ volumes }: Connection, ...states: readonly ReplicationState[]): boolean =>

@@ -301,15 +301,25 @@ test('a diskless Secondary does not return to a suspect replica while the other 
   expect(planReads(viewOf('a2', resource, { shown: shownOf(resource, ['b1']), unread: new Set(['b1']) }), false)).toBeUndefined()
 })
 
-test('a node with a disk stops reading a suspect replica only if it does not read its own disk', () => {
-  const commandOf = (disk, prefersRemote = false) => {
-    const resource = volumeWith({ a1: disk === 'Inconsistent' ? { replicationState: 'SyncTarget' } : {}, b1: {} }, { disk })
+test('a node with a disk stops reading a suspect peer only if it avoids its own UpToDate disk', () => {
+  const commandOf = (disk, prefersRemote) => {
+    const resource = volumeWith({ a1: {}, b1: {} }, { role: 'Primary', disk })
     return planReads(viewOf('a2', resource, { shown: { ...shownOf(resource), prefersRemote } }), false)?.command.kind
   }
-  expect([commandOf('Inconsistent'), commandOf('UpToDate', true), commandOf('UpToDate')]).toEqual(['reads-off', 'reads-off', undefined])
+  expect([commandOf('UpToDate', true), commandOf('UpToDate', false), commandOf('Inconsistent', true)]).toEqual([
+    'reads-off',
+    undefined,
+    undefined,
+  ])
 })
 
-describe('a writer that is suspended for lack of data', () => {
+test('a suspect replica reads the other suspect again when its own repair begins', () => {
+  const resource = volumeWith({ a1: { replicationState: 'SyncTarget' }, b1: {} }, { disk: 'Inconsistent' })
+  const view = viewOf('a2', resource, { shown: shownOf(resource, ['b1']), unread: new Set(['b1']) })
+  expect(planReads(view, false)?.command.kind).toBe('reads-on')
+})
+
+describe('a diskless writer that is suspended for lack of data', () => {
   const SUSPENDED = { user: false, noData: true, fencing: false, quorum: false }
   const writer = (own = {}) => volumeWith({ a1: AWAY, b1: {} }, { role: 'Primary', disk: 'Diskless', suspended: SUSPENDED, ...own })
   const resume = (resource: Resource, change: Partial<RepairView> = {}) =>
@@ -317,8 +327,6 @@ describe('a writer that is suspended for lack of data', () => {
 
   test('resumes once it reads a replica that is not suspect', () => {
     expect(resume(writer())).toEqual({ kind: 'resume-io', resource: 'pvc-1', minor: 1000 })
-    const target = { role: 'Primary', disk: 'Inconsistent', suspended: SUSPENDED } as const
-    expect(resume(volumeWith({ b1: { replicationState: 'SyncTarget' } }, target))?.kind).toBe('resume-io')
   })
 
   test.each([
@@ -330,6 +338,7 @@ describe('a writer that is suspended for lack of data', () => {
     ['a snapshot has suspended it', writer({ suspended: { ...SUSPENDED, user: true } }), {}],
     ['it lacks quorum', writer({ suspended: { ...SUSPENDED, quorum: true } }), {}],
     ['it lost a peer during the reading', writer({ mayBeFrozen: true }), {}],
+    ['it has a disk', writer({ disk: 'Inconsistent' }), {}],
   ])('stays suspended if %s', (_, resource, change) => {
     expect(resume(resource, change)).toBeUndefined()
   })

@@ -16,7 +16,6 @@ import {
   isWriterWithoutDisk,
   markedKib,
   type Resource,
-  servesReads,
 } from '../model.ts'
 import type { BitmapUuid } from '../volume/bitmap-uuids.ts'
 import { isFreezing, optionsOf } from '../volume/freeze-mode.ts'
@@ -170,14 +169,17 @@ function isSuspectPeer({ resource, suspects, unread, late, reportOf }: RepairVie
   return suspects.has(peer) || late.has(peer) || (unread.has(peer) && end?.isOwnUpToDate !== true && end?.isClient !== true && !isResyncing)
 }
 
-/** A node that reads from its peers must not read a suspect replica, unless that is its last one. A pod can open the volume at any time. */
+/**
+ * A node that reads from its peers must not read a suspect replica, unless that is its last one. A pod can open the volume at any time.
+ * A Primary with an incomplete disk must: if it lost its source, DRBD would start no data generation, and no agent would notice.
+ */
 export function mayStopReading(view: RepairView): boolean {
   const { resource, shown, unread } = view
   // Options that could not be read do not turn reads on.
   const isReadable = (one: Connection): boolean =>
-    !isSuspectPeer(view, one.peer) && !unread.has(one.peer) && servesReads(one) && (!shown || canStopReads(shown, one))
-  const readsFromPeers = hasDisk(resource, 'Diskless') || hasDisk(resource, 'Inconsistent') || shown?.prefersRemote === true
-  return readsFromPeers && resource.connections.some(isReadable)
+    !isSuspectPeer(view, one.peer) && !unread.has(one.peer) && isConnectedUpToDate(one) && (!shown || canStopReads(shown, one))
+  const avoidsOwnDisk = hasDisk(resource, 'UpToDate') && shown?.prefersRemote === true
+  return (isDiskless(resource) || avoidsOwnDisk) && resource.connections.some(isReadable)
 }
 
 /** A suspicion without any mark usually ends within seconds, and orders no copy. That replica is better than one that needs a full copy. */
@@ -215,7 +217,7 @@ export function planReads(view: RepairView, isAboutToThaw: boolean): Run | undef
   const mayStop = mayStopReading(view)
   // DRBD ends the freeze for a replica that it has outdated. The writer then waits only as long as it reads no other.
   const isSuspended = resource.suspended.fencing || resource.suspended.noData || resource.mayBeFrozen === true
-  const mayStayOff = (isSuspended || resource.role !== 'Primary') && !isAboutToThaw && expectsReadable(view)
+  const mayStayOff = isDiskless(resource) && (isSuspended || resource.role !== 'Primary') && !isAboutToThaw && expectsReadable(view)
   for (const connection of resource.connections) {
     const { peer, peerNodeId } = connection
     const target = { resource: resource.name, peer, peerNodeId }
@@ -239,8 +241,8 @@ export function planReads(view: RepairView, isAboutToThaw: boolean): Run | undef
 export function planResume({ resource, shown, suspects, late, reportOf }: RepairView): Run | undefined {
   const { name, role, suspended, volumes, connections, mayBeFrozen } = resource
   const lacksOnlyData = suspended.noData && !suspended.fencing && !suspended.user && !suspended.quorum && mayBeFrozen !== true
-  if (role !== 'Primary' || !lacksOnlyData || volumes[0] === undefined) return undefined
-  const read = connections.filter((one) => servesReads(one) && optionsOf(shown, one)?.allowRemoteRead === true)
+  if (role !== 'Primary' || !isDiskless(resource) || !lacksOnlyData || volumes[0] === undefined) return undefined
+  const read = connections.filter((one) => isConnectedUpToDate(one) && optionsOf(shown, one)?.allowRemoteRead === true)
   const isSound = ({ peer }: Connection): boolean => !suspects.has(peer) && !late.has(peer) && reportOf(peer)?.[0]?.isOwnUpToDate === true
   if (read.length === 0 || !read.every(isSound)) return undefined
   const command = { kind: 'resume-io', resource: name, minor: volumes[0].minor } as const

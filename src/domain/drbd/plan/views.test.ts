@@ -115,8 +115,8 @@ test('a diskless writer keeps a resync target that it has admitted, if it can do
     return writerView(facts, membership, reported, { connections, volumes: [{ diskState: 'Diskless', isClient }] }).rejoining.has('b1')
   }
   const besideSuspect = { saved: { accused: new Map([['a2', { need: 'marks', atMs: 0, signal: 0 }]]) } }
-  expect([keeps({}), keeps({ isClient: false })]).toEqual([true, true])
-  expect([{ quorum: 'majority' }, { ordered: [] }, { a2: AWAY }, besideSuspect].filter(keeps)).toEqual([])
+  expect(keeps({})).toBe(true)
+  expect([{ quorum: 'majority' }, { ordered: [] }, { a2: AWAY }, besideSuspect, { isClient: false }].filter(keeps)).toEqual([])
 })
 
 test('a diskless writer keeps only those replicas closed that are away', () => {

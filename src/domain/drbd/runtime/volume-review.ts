@@ -81,7 +81,7 @@ export class VolumeReview {
     const { resource, shown, saved } = volume
     const [nowMs, now] = [this.#options.nowMs(), this.#membership()]
     const reportOf = (peer: string) => now && this.#options.peers.on(volume.name, peer as NodeId, now, nowMs)
-    volume.kill = nextKill(volume.kill, { resource, mirrors: saved.mirrors, unread: saved.unread, reportOf, nowMs })
+    volume.kill = nextKill(volume.kill, { resource, mirrors: saved.mirrors, reportOf, nowMs })
     const reading = {
       resource,
       memory: saved.memory,

@@ -105,7 +105,7 @@ export function nextAccusations(
   const [lackingUnshared, givesWayTo] = [new Set<string>(), new Set<string>()]
   // A resync or a repair of this replica undoes such writes.
   const keepsUnshared = !reading.isSuspect && !hasDisk(resource, 'Inconsistent') && resource.resyncs === reading.previous?.resyncs
-  const lackingBefore = before.lackingUnshared?.size ?? 0
+  let isGivenUp = false
   for (const connection of resource.connections) {
     if (isDisklessPeer(connection)) continue
     const { peer } = connection
@@ -122,7 +122,9 @@ export function nextAccusations(
     const givesWay = isFenced(self) && !isFenced(peer)
     if (wasLacking && givesWay && !mayFollow) givesWayTo.add(peer)
     // Without a later write, no third replica has resynced the peer. If several lack the writes, only one replica would be left for a failover.
-    const isLeftDiffering = wasLacking && !givesWay && !wasAwaited && !mayFollow && lackingBefore === 1
+    const differs = wasLacking && !givesWay && !wasAwaited && !mayFollow
+    const isLeftDiffering = differs && before.lackingUnshared?.size === 1
+    isGivenUp ||= differs && !isLeftDiffering
     const needsResync = wasAwaited || (wasLacking && !givesWay)
     // That erased a writer's marks, even if no reading shows the connection. A resync that follows copies too little.
     const isErased =
@@ -136,7 +138,7 @@ export function nextAccusations(
       accused.set(peer, isRelayed(peer, reading) ? { ...accusation, isRelayed: true } : accusation)
   }
   // The last of several must not count as the only one.
-  if (lackingUnshared.size < lackingBefore && !isFenced(self)) lackingUnshared.clear()
+  if (isGivenUp) lackingUnshared.clear()
   return {
     accused: unlessEmpty(accused),
     awaitingResync: unlessEmpty(awaitingResync),

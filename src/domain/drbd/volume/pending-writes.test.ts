@@ -13,12 +13,6 @@ test('a resync target that loses its source with pending requests is killed once
   expect([after('done', stranded), after('done', connected)]).toEqual(['done', undefined])
 })
 
-test('a resync target is not killed while it is connected to an UpToDate replica that it does not read', () => {
-  const resource = volumeWith({ a1: AWAY, b1: {} }, { role: 'Primary', disk: 'Inconsistent', hasStrandedRequests: true })
-  const killWith = (peer: string) => nextKill(undefined, { ...repairReading('a2', resource), mirrors: undefined, unread: new Set([peer]) })
-  expect([killWith('b1'), killWith('a1')]).toEqual([undefined, 'due'])
-})
-
 test('an idle writer is not killed', () => {
   const idle = volumeWith({ b1: AWAY }, { role: 'Primary', disk: 'Inconsistent' })
   const diskless = volumeWith({ a1: AWAY }, { role: 'Primary', disk: 'Diskless', isFrozen: true })

@@ -13,7 +13,6 @@ import {
   isDisklessPeer,
   isKnownBehind,
   type Resource,
-  servesReads,
 } from '../model.ts'
 import type { Mirrors } from './old-generation.ts'
 import type { RepairReading } from './suspicion.ts'
@@ -29,8 +28,6 @@ export type Kill = Pending | 'due' | 'done' | undefined
 
 export interface KillReading extends Pick<RepairReading, 'resource' | 'reportOf' | 'nowMs'> {
   readonly mirrors: Mirrors | undefined
-  /** Peers from which this agent has turned reads off. */
-  readonly unread?: ReadonlySet<string> | undefined
 }
 
 const CLEANED_UP: ReadonlySet<ConnectionState> = new Set(['StandAlone', 'Unconnected', 'Connecting', 'Connected'])
@@ -44,9 +41,7 @@ export function nextKill(before: Kill, reading: KillReading): Kill {
   if (before === 'due') return before
   if (isDiskless(resource)) return resource.role === 'Primary' && resource.suspended.fencing ? whileFrozen(before, reading) : undefined
   const isTarget = hasDisk(resource, 'Inconsistent') || hasDisk(resource, 'Outdated')
-  // DRBD counts no data on such a replica, but has sent it the writes.
-  const hasUnreadReplica = resource.connections.some((one) => servesReads(one) && reading.unread?.has(one.peer))
-  if (resource.hasStrandedRequests !== true || !isTarget || hasUnreadReplica) return undefined
+  if (resource.hasStrandedRequests !== true || !isTarget) return undefined
   return before === 'done' ? before : hasStrandedWrites(resource) ? 'due' : undefined
 }
 
