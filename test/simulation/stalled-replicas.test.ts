@@ -58,6 +58,19 @@ describe('after a resync that DRBD prepared and never began', () => {
     expect(site.harm([])).toMatchObject({ killed: 0, violations: [], otherDownMs: expect.toSatisfy((ms) => ms < 3_000) })
   })
 
+  test('a VM on a replica still gets its reconnect if a flap has interrupted an earlier stall', async () => {
+    const site = await siteWithVmOn('a1')
+    const [, , end] = endOf(site, 'a1', 'b1')
+    endOf(site, 'a1', 'b1')[2].isStranded = true
+    await site.wait(2_000)
+    for (const ends of [endOf(site, 'a1', 'b1'), endOf(site, 'b1', 'a1')]) loseEnd(...ends, { frozen: () => undefined })
+    // No agent may see the replicas in sync between the two stalls.
+    for (let waitedMs = 0; end.connection !== 'Connected' && waitedMs < 5_000; waitedMs++) await site.wait(1)
+    endOf(site, 'a1', 'b1')[2].isStranded = true
+    await site.wait(25_000)
+    expect([end.isStranded, site.writers, alarmsOf(site)]).toEqual([false, ['a1'], []])
+  })
+
   test('a reboot is refused until the agents have reconnected the replicas, and then stops no VM', async () => {
     const site = await stranded('a2')
     const before = mayReboot(site, 'b1')

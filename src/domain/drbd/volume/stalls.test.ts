@@ -177,6 +177,14 @@ test.each([
   expect([reconnects(resource, 10_000), reconnects(resource, 600_000, again)]).toEqual([true, false])
 })
 
+test('a Primary keeps its attempt if a cut ends the connection before an agent does, but gets no second one', () => {
+  const resource = withB1({ replicationState: 'WFBitMapS' }, { role: 'Primary' })
+  const cutAt = (atMs: number) => [[withB1(AWAY), atMs] as const, [resource, atMs + 1_000] as const]
+  const afterCuts = (...timesMs: number[]) => reconnects(resource, 600_000, after([resource, 0], ...timesMs.flatMap(cutAt)))
+  // The peer's agent may have noticed the stall first, and so reconnects a little early.
+  expect([afterCuts(100), afterCuts(2_000, 4_000), afterCuts(9_000), afterCuts(10_000, 11_100)]).toEqual([true, true, false, false])
+})
+
 test('a Primary keeps its attempt if the replicas only stop looking stuck for a moment, as at the end of a migration', () => {
   const beside = (peerRole: 'Primary' | 'Secondary') => volumeWith({ b1: { peerRole }, a2: AWAY }, { disk: 'Inconsistent' })
   const stalls = after([beside('Primary'), 0], [beside('Secondary'), 1_600], [beside('Primary'), 2_000])

@@ -35,6 +35,9 @@ export interface Stall {
 
 export type Stalls = ReadonlyMap<string, Stall>
 
+/** The peer's agent may have noticed the stall first. An even earlier loss is the network's, and does not count as an attempt. */
+const EARLIEST_RECONNECT_MS = STALLED_AFTER_MS / 2
+
 type StallReading = Pick<RepairReading, 'resource' | 'self' | 'reportOf' | 'isFenced' | 'nowMs'> & Pick<KnownDrbd, 'hasResyncLimit'>
 
 /** With two Primaries, the reconnect of a replica can be committed at that end only. The other end then waits for ever. */
@@ -129,7 +132,8 @@ export function nextStalls(before: Stalls, reading: StallReading, resync?: Resyn
     if (kind === undefined) continue
     const { peer, losses, connectionState } = connection
     const isLost = connectionState !== 'Connected' || losses !== known?.losses
-    const waitedMs = known?.kind === 'stuck' && isLost ? nowMs - known.sinceMs : (known?.waitedMs ?? 0)
+    const stuckMs = known?.kind === 'stuck' && isLost ? nowMs - known.sinceMs : 0
+    const waitedMs = stuckMs >= EARLIEST_RECONNECT_MS ? stuckMs : (known?.waitedMs ?? 0)
     stalls.set(peer, kind === known?.kind && losses === known.losses ? known : { kind, sinceMs: nowMs, waitedMs, losses })
   }
   return stalls.size === 0 && before.size === 0 ? before : stalls
