@@ -221,13 +221,16 @@ test.each([
   expect(end.connection).toBe(connection)
 })
 
-test('a resync target retries a refused connection to a source that is not the writer', async () => {
-  const site = await siteWithVmOn('a2')
+test.each([
+  [['a1', 'b1'], 'Connected'],
+  [['a1', 'b1', 'b2'], 'StandAlone'],
+])('of the replicas %s, a resync target with a refused connection to a Secondary is %s later', async (replicas, connection) => {
+  const site = await siteWithVmOn('a2', replicas)
   const [mesh, side, end] = endOf(site, 'a1', 'b1')
   Object.assign(side, { disk: 'Inconsistent', syncedAtMs: Infinity })
   for (const ends of [endOf(site, 'a1', 'b1'), endOf(site, 'b1', 'a1')]) loseEnd(...ends, { frozen: () => undefined })
   Object.assign(end, { connection: 'StandAlone', marks: 16 })
   mesh.changes += 1
   await site.wait(20_000)
-  expect(end.connection).toBe('Connected')
+  expect(end.connection).toBe(connection)
 })

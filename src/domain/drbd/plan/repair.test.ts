@@ -313,6 +313,11 @@ test('a node with a disk stops reading a suspect peer only if it avoids its own 
   ])
 })
 
+test('a suspect replica does not read the other suspect again because the options could not be read', () => {
+  const resource = volumeWith({ a1: {}, b1: {} }, { role: 'Primary', disk: 'UpToDate' })
+  expect(planReads(viewOf('a2', resource, { shown: undefined, unread: new Set(['b1']) }), false)).toBeUndefined()
+})
+
 test('a suspect replica reads the other suspect again when its own repair begins', () => {
   const resource = volumeWith({ a1: { replicationState: 'SyncTarget' }, b1: {} }, { disk: 'Inconsistent' })
   const view = viewOf('a2', resource, { shown: shownOf(resource, ['b1']), unread: new Set(['b1']) })

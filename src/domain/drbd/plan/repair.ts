@@ -178,7 +178,7 @@ export function mayStopReading(view: RepairView): boolean {
   // Options that could not be read do not turn reads on.
   const isReadable = (one: Connection): boolean =>
     !isSuspectPeer(view, one.peer) && !unread.has(one.peer) && isConnectedUpToDate(one) && (!shown || canStopReads(shown, one))
-  const avoidsOwnDisk = hasDisk(resource, 'UpToDate') && shown?.prefersRemote === true
+  const avoidsOwnDisk = hasDisk(resource, 'UpToDate') && (shown ? shown.prefersRemote === true : unread.size > 0)
   return (isDiskless(resource) || avoidsOwnDisk) && resource.connections.some(isReadable)
 }
 

@@ -14,6 +14,7 @@ import {
   type Connection,
   connectionTo,
   hasDisk,
+  hasThirdReplica,
   isAllConnected,
   isComplete,
   isResyncTarget,
@@ -248,14 +249,18 @@ export function mayRetry(facts: PlanFacts, membership: Membership, resource: Res
   const { peer } = connection
   const view = connectionView(facts, membership, resource)
   const [end] = reportOn(facts, membership, resource.name, peer) ?? []
-  // DRBD never lets a Primary discard its data, and an Inconsistent disk has none to lose. An Outdated one has marks after any crash.
+  // DRBD never lets a Primary discard its data. A replica that is behind has marks after any crash or resync.
   // But DRBD also outdates the loser of a split brain that reaches the running writer through a third node.
+  // And a third replica can resync one side of a split brain, which is then Inconsistent.
+  const mayHaveDiverged =
+    isComplete(resource) ||
+    (end?.isPrimary === true ? hasDisk(resource, 'Outdated') && !end.isFrozen : hasDisk(resource, 'Outdated') || hasThirdReplica(resource))
   const mayBeSplit =
     resource.role !== 'Primary' &&
     markedKib(connection) > 0 &&
     optionsOf(facts.shown, connection)?.allowTwoPrimaries !== true &&
     end?.isOwnUpToDate !== false &&
-    (isComplete(resource) || (hasDisk(resource, 'Outdated') && (end?.isPrimary !== true || !end.isFrozen)))
+    mayHaveDiverged
   const isLeftToDrbd = targetState(view, peer) === 'unchanged' && !view.held.has(peer) && !view.tried.has(peer)
   return isLeftToDrbd && !mayBeSplit && mayBeRead(facts, membership, resource, peer as NodeId)
 }

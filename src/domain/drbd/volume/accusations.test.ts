@@ -152,6 +152,14 @@ describe('a peer is accused', () => {
       expect([first.accused, need(withB1({}, {}, {}), { previous: withB1(away, {}, {}) }, first)]).toEqual([undefined, undefined])
     })
 
+    test('never by a fenced replica, which gives way to the survivor even after it has met another fenced one', () => {
+      const away = { ...AWAY, outOfSyncKib: 4 }
+      const isFenced = (node: string) => node !== 'b1'
+      const first = next(withB1(away, {}, {}), { previous: withB1(away, {}, away), isFenced }, { lackingUnshared: new Set(['a2', 'b1']) })
+      const second = next(withB1({}, {}, {}), { previous: withB1(away, {}, {}), isFenced }, first)
+      expect([second.accused, second.givesWayTo]).toEqual([undefined, new Set(['b1'])])
+    })
+
     test('also for those of a demotion, if this node is not fenced at the return, or the peer is too', () => {
       expect([[], ['b1'], ['a1', 'b1']].map((fenced) => needIf(DEMOTED, fenced))).toEqual(['full', 'full', 'full'])
     })

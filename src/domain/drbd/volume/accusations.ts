@@ -137,8 +137,8 @@ export function nextAccusations(
     if (!isHandedOver(accusation, connection, reading))
       accused.set(peer, isRelayed(peer, reading) ? { ...accusation, isRelayed: true } : accusation)
   }
-  // The last of several must not count as the only one.
-  if (isGivenUp) lackingUnshared.clear()
+  // The last of several must not count as the only one. A fenced replica must still give way to a survivor.
+  if (isGivenUp && !isFenced(self)) lackingUnshared.clear()
   return {
     accused: unlessEmpty(accused),
     awaitingResync: unlessEmpty(awaitingResync),
