@@ -152,12 +152,17 @@ describe('a peer is accused', () => {
       expect([first.accused, need(withB1({}, {}, {}), { previous: withB1(away, {}, {}) }, first)]).toEqual([undefined, undefined])
     })
 
-    test('never by a fenced replica, which gives way to the survivor even after it has met another fenced one', () => {
+    test.each([
+      ['after', ['a1', 'a2'], ['a1', 'a2'], new Set(['b1'])],
+      ['before', [], ['a1', 'a2'], new Set(['b1'])],
+      ['after', ['a1', 'a2'], ['a1', 'a2', 'b1'], undefined],
+    ])('not by a fenced replica that met the third one %s its fence, with %j and then %j fenced', (_, early, late, givesWayTo) => {
       const away = { ...AWAY, outOfSyncKib: 4 }
-      const isFenced = (node: string) => node !== 'b1'
-      const first = next(withB1(away, {}, {}), { previous: withB1(away, {}, away), isFenced }, { lackingUnshared: new Set(['a2', 'b1']) })
-      const second = next(withB1({}, {}, {}), { previous: withB1(away, {}, {}), isFenced }, first)
-      expect([second.accused, second.givesWayTo]).toEqual([undefined, new Set(['b1'])])
+      const fenced = (nodes: readonly string[]) => ({ isFenced: (node: string) => nodes.includes(node) })
+      const before = { lackingUnshared: new Set(['a2', 'b1']) }
+      const first = next(withB1(away, {}, {}), { previous: withB1(away, {}, away), ...fenced(early) }, before)
+      const second = next(withB1({}, {}, {}), { previous: withB1(away, {}, {}), ...fenced(late) }, first)
+      expect([second.accused, second.givesWayTo]).toEqual([undefined, givesWayTo])
     })
 
     test('also for those of a demotion, if this node is not fenced at the return, or the peer is too', () => {

@@ -53,6 +53,8 @@ export interface Accusations {
   readonly awaitingResync?: ReadonlySet<string> | undefined
   /** The same for writes that hung at a demotion, which only make the replicas differ. Not saved. */
   readonly lackingUnshared?: ReadonlySet<string> | undefined
+  /** Another replica has returned without those writes, so the last one of that set is not the only one. Not saved. */
+  readonly hasUnrepairedPeer?: true | undefined
 }
 
 export interface AccusationReading extends RepairReading {
@@ -105,7 +107,7 @@ export function nextAccusations(
   const [lackingUnshared, givesWayTo] = [new Set<string>(), new Set<string>()]
   // A resync or a repair of this replica undoes such writes.
   const keepsUnshared = !reading.isSuspect && !hasDisk(resource, 'Inconsistent') && resource.resyncs === reading.previous?.resyncs
-  let isGivenUp = false
+  let hasUnrepairedPeer = before.hasUnrepairedPeer === true
   for (const connection of resource.connections) {
     if (isDisklessPeer(connection)) continue
     const { peer } = connection
@@ -123,8 +125,8 @@ export function nextAccusations(
     if (wasLacking && givesWay && !mayFollow) givesWayTo.add(peer)
     // Without a later write, no third replica has resynced the peer. If several lack the writes, only one replica would be left for a failover.
     const differs = wasLacking && !givesWay && !wasAwaited && !mayFollow
-    const isLeftDiffering = differs && before.lackingUnshared?.size === 1
-    isGivenUp ||= differs && !isLeftDiffering
+    const isLeftDiffering = differs && before.lackingUnshared?.size === 1 && !hasUnrepairedPeer
+    hasUnrepairedPeer ||= differs && !isLeftDiffering
     const needsResync = wasAwaited || (wasLacking && !givesWay)
     // That erased a writer's marks, even if no reading shows the connection. A resync that follows copies too little.
     const isErased =
@@ -137,12 +139,11 @@ export function nextAccusations(
     if (!isHandedOver(accusation, connection, reading))
       accused.set(peer, isRelayed(peer, reading) ? { ...accusation, isRelayed: true } : accusation)
   }
-  // The last of several must not count as the only one. A fenced replica must still give way to a survivor.
-  if (isGivenUp && !isFenced(self)) lackingUnshared.clear()
   return {
     accused: unlessEmpty(accused),
     awaitingResync: unlessEmpty(awaitingResync),
     lackingUnshared: unlessEmpty(lackingUnshared),
+    hasUnrepairedPeer: (hasUnrepairedPeer && lackingUnshared.size > 0) || undefined,
     givesWayTo: unlessEmpty(givesWayTo),
   }
 }
