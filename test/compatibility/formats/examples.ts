@@ -239,7 +239,7 @@ const volume: Full<SavedVolume> = {
   isOnlySource: true,
   lostMarks: peers,
   differing: peers,
-  mirrors: { peers: ['b1'], hasLostAll: true },
+  mirrors: { peers: ['b1'], hasLostAll: true, late: { peer: 'b2', markedOn: 'b1' }, overwritten: ['b2'] },
   unread: peers,
   paused: peers,
   prefersRemote: true,

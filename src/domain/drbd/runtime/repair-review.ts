@@ -63,7 +63,7 @@ export function reviewRepair(volume: UpVolume, volumes: Volumes, facts: RepairFa
     hasResyncLimit: facts.hasResyncLimit === true,
     isJustDemoted: nowMs - volume.demotedAtMs < SUSPICION_SETTLE_MS,
   }
-  const { mirrors, leftOut } = nextMirrors(saved.mirrors, reading, lastWriting)
+  const { mirrors, leftOut } = nextMirrors(saved.mirrors, reading, lastWriting, saved.memory)
   const { keepers, forgotten } = nextKeepers(saved.keepers, reading)
   const { lostMarks, lacking } = nextLostMarks(saved.lostMarks, reading)
   const unaccused = [...leftOut, ...unseenCompletions(reading, saved.memory), ...forgotten, ...lacking].filter((peer) => !known?.has(peer))

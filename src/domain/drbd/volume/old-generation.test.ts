@@ -143,3 +143,32 @@ test('the only replica on which a writer resumes is left out only if the former 
   }
   expect([isLeftOut(undefined, writer(onlyA1)), isLeftOut(3, writer(onlyA1)), isLeftOut(undefined, undefined)]).toEqual([false, true, true])
 })
+
+describe('a resync target that a frozen writer has lost with its source', () => {
+  const TARGET: End = { ...AWAY, peerDiskState: 'Inconsistent' }
+  const RESYNCING = { peer: 'a1', isConnected: true, isOwnUpToDate: false }
+  const writer = (ends: Readonly<Record<string, End>>, own = {}) => volumeWith(ends, { role: 'Primary', disk: 'Diskless', ...own })
+  const isAccused = (b1: Said[string], { lostAtMs = 0, nowMs = 2_001, hasFrozenRequests = true, a1 = {} } = {}): boolean => {
+    const memory = new Map(Object.entries({ a1: { lostAtMs: 0 }, b1: { lostAtMs } }))
+    const frozen = writer({ a1: AWAY, b1: TARGET }, { isFrozen: true, hasFrozenRequests })
+    const first = nextMirrors({ peers: ['a1'], hasLostAll: false }, repairReading('a2', frozen, { said: { b1 }, nowMs }), undefined, memory)
+    const silent = nextMirrors(first.mirrors, repairReading('a2', frozen, { nowMs }), undefined, memory)
+    const resumed = repairReading('a2', writer({ a1, b1: {} }), { said: { b1: { peer: 'a1', isConnected: true } }, nowMs })
+    expect([...first.leftOut, ...silent.leftOut]).toEqual([])
+    return nextMirrors(silent.mirrors, resumed, undefined, memory).leftOut.includes('b1')
+  }
+
+  test('is accused at the thaw if its resync went on or ended', () => {
+    expect([isAccused(RESYNCING), isAccused({ isOwnUpToDate: true }, { nowMs: 1 })]).toEqual([true, true])
+  })
+
+  test.each([
+    ['the cut also stopped its resync', { ...RESYNCING, isConnected: false }, {}],
+    ['it may not have noticed that cut yet', RESYNCING, { nowMs: 2_000 }],
+    ['it was lost before that cut', RESYNCING, { lostAtMs: -2_001 }],
+    ['no write hangs', RESYNCING, { hasFrozenRequests: false }],
+    ['the writer resumes on it alone', RESYNCING, { a1: AWAY }],
+  ])('is not accused if %s', (_, b1, change) => {
+    expect(isAccused(b1, change)).toBe(false)
+  })
+})

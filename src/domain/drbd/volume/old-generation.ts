@@ -16,7 +16,7 @@ import {
   type Resource,
   resyncTargets,
 } from '../model.ts'
-import { REPORT_AGE_MS, SUSPICION_SETTLE_MS } from '../times.ts'
+import { CUT_SPREAD_MS, REPORT_AGE_MS, SUSPICION_SETTLE_MS } from '../times.ts'
 import { lostAtMsOf, type ReplicaMemory } from './memory.ts'
 import { endTo, type RepairReading } from './suspicion.ts'
 
@@ -26,6 +26,8 @@ export interface Mirrors {
   /** It has lost each of them since. */
   readonly hasLostAll: boolean
   readonly late?: LateReplica | undefined
+  /** See `overwrittenTargets`. */
+  readonly overwritten?: readonly string[] | undefined
 }
 
 /** One of two replicas that caught up during the freeze. It has missed the writes that hung, and only the other one marks those. */
@@ -56,10 +58,16 @@ interface NextMirrors {
   readonly leftOut: readonly string[]
 }
 
-export function nextMirrors(before: Mirrors | undefined, reading: RepairReading, lastWriting: Resource | undefined): NextMirrors {
+/** @param memory as it is after this reading */
+export function nextMirrors(
+  before: Mirrors | undefined,
+  reading: RepairReading,
+  lastWriting: Resource | undefined,
+  memory?: ReplicaMemory,
+): NextMirrors {
   const { resource, reportOf, nowMs } = reading
   const isWriter = resource.role === 'Primary' && isDiskless(resource)
-  const next = isWriter ? afterReading(before, reading, lastWriting) : { mirrors: undefined, leftOut: [] }
+  const next = isWriter ? afterReading(before, reading, lastWriting, memory) : { mirrors: undefined, leftOut: [] }
   if (before?.late === undefined) return next
   const { peer, markedOn, resumedAtMs = nowMs } = before.late
   const report = reportOf(markedOn)
@@ -71,13 +79,41 @@ export function nextMirrors(before: Mirrors | undefined, reading: RepairReading,
   return { mirrors: next.mirrors && { ...next.mirrors, late }, leftOut: isUnwatched ? [...next.leftOut, peer] : next.leftOut }
 }
 
+/**
+ * The resync targets that the writer lost with its last replicas, and whose resync has gone on. One may have acknowledged a write that its
+ * source never got. The resync overwrites it, and at the thaw DRBD sends it only to the source, and marks nothing.
+ */
+function overwrittenTargets(
+  { peers, overwritten = [] }: Mirrors,
+  { resource, reportOf, nowMs }: RepairReading,
+  memory: ReplicaMemory | undefined,
+): readonly string[] | undefined {
+  const firstLossAtMs = Math.min(...peers.map((peer) => lostAtMsOf(memory, peer, nowMs)))
+  const isOverwritten = (one: Connection): boolean => {
+    const [lostAtMs, report] = [lostAtMsOf(memory, one.peer, nowMs), reportOf(one.peer)]
+    const wasTarget = one.connectionState !== 'Connected' && hasDisk(one, 'Inconsistent') && lostAtMs >= firstLossAtMs - CUT_SPREAD_MS
+    if (!wasTarget || report === undefined || report.receivedAtMs <= lostAtMs) return false
+    // The same cut may have separated the replicas, which they notice by their own timers.
+    const hasSource = report.receivedAtMs > lostAtMs + CUT_SPREAD_MS && peers.some((peer) => endTo(report, peer)?.isConnected)
+    return hasSource || report.ends[0]?.isOwnUpToDate === true
+  }
+  const found = resource.connections.filter((one) => resource.hasFrozenRequests && !overwritten.includes(one.peer) && isOverwritten(one))
+  const targets = [...overwritten, ...found.map(({ peer }) => peer)]
+  return targets.length > 0 ? targets : undefined
+}
+
 function afterReading(
   before: Mirrors | undefined,
-  { resource, reportOf, isFenced, nowMs }: RepairReading,
+  reading: RepairReading,
   lastWriting: Resource | undefined,
+  memory: ReplicaMemory | undefined,
 ): NextMirrors {
+  const { resource, reportOf, isFenced, nowMs } = reading
   const hasLostAll = before !== undefined && (before.hasLostAll || before.peers.every((peer) => wasLost(peer, resource, lastWriting)))
-  if (!isWriting(resource)) return { mirrors: before && { ...before, hasLostAll }, leftOut: [] }
+  if (!isWriting(resource)) {
+    const overwritten = hasLostAll ? overwrittenTargets(before, reading, memory) : undefined
+    return { mirrors: before && { ...before, hasLostAll, overwritten }, leftOut: [] }
+  }
   // A connected replica stays in the writer's generation, whatever DRBD calls its disk, until a resync begins.
   const isStill = (one: Connection): boolean =>
     before?.peers.includes(one.peer) === true &&
@@ -107,7 +143,9 @@ function afterReading(
   const targets = unmarked.length === 0 ? [] : resyncTargets(resource).filter((peer) => !wasMirror(peer))
   const [peer, markedOn] = [joined.find((one) => !unmarked.includes(one)), before?.peers[0]]
   const late = peer !== undefined && markedOn !== undefined ? { peer, markedOn, resumedAtMs: nowMs } : undefined
-  return { mirrors: { peers, hasLostAll: false, late }, leftOut: [...absent, ...unmarked, ...targets] }
+  // Without its source, no replica has those writes, and no copy could bring them back.
+  const overwritten = peers.some(wasMirror) ? (before?.overwritten ?? []) : []
+  return { mirrors: { peers, hasLostAll: false, late }, leftOut: [...absent, ...unmarked, ...targets, ...overwritten] }
 }
 
 /**

@@ -33,6 +33,7 @@ export function repairAsJson(saved: SavedVolume): object | undefined {
     mirrors: listOf(mirrors?.peers),
     ...(mirrors?.hasLostAll === true && { hasLostAll: true }),
     late: mirrors?.late && { peer: mirrors.late.peer, markedOn: mirrors.late.markedOn },
+    overwritten: listOf(mirrors?.overwritten),
     unread: listOf(saved.unread),
     paused: listOf(saved.paused),
     prefersRemote: saved.prefersRemote,
@@ -85,6 +86,7 @@ export function repairOf(saved: SavedVolume, file: Fields, name: string, isSameB
   const mirrors = isSameBoot ? setOf(stored['mirrors']) : undefined
   const { peer: latePeer, markedOn } = fieldsOf(stored['late'] ?? {}, `repair.${name}.late`)
   const late = typeof latePeer === 'string' && typeof markedOn === 'string' ? { peer: latePeer, markedOn } : undefined
+  const overwritten = setOf(stored['overwritten'])
   const unsavedMarks = setOf(stored['unsavedMarks'])
   const isOnlySource = stored['isOnlySource'] === true
   const erased = isSameBoot ? [] : [...(unsavedMarks ?? [])]
@@ -111,7 +113,12 @@ export function repairOf(saved: SavedVolume, file: Fields, name: string, isSameB
     unsavedMarks: isSameBoot ? unsavedMarks : undefined,
     isOnlySource: isSameBoot && isOnlySource ? true : undefined,
     lostMarks: setOf([...(setOf(stored['lostMarks']) ?? []), ...(isOnlySource ? [] : erased)]),
-    mirrors: mirrors && { peers: [...mirrors], hasLostAll: hasLostAll === true, ...(late && { late }) },
+    mirrors: mirrors && {
+      peers: [...mirrors],
+      hasLostAll: hasLostAll === true,
+      ...(late && { late }),
+      ...(overwritten && { overwritten: [...overwritten] }),
+    },
     // A reboot restores every option.
     unread: isSameBoot ? setOf(stored['unread']) : undefined,
     prefersRemote: isSameBoot && stored['prefersRemote'] === true ? true : undefined,

@@ -654,6 +654,10 @@ function changeDisk(mesh: Mesh, side: MeshSide, events: MeshEvents): void {
     if (!source || events.nowMs < side.syncedAtMs || !events.passes(side.node, source.node)) return
     const hadNewest = contains(side.head, mesh.acknowledged)
     copyMarked(side, source)
+    // Seen on DRBD 9.3.3: a target that has lost a diskless writer marks that writer's last blocks, and fetches them from its source.
+    const hasLostWriter = mesh.sides.some((one) => one.isFrozen && one.part !== 'replica' && !linkedPeers(mesh, side).includes(one))
+    if (mesh.hasReconnectRaces === true && hasLostWriter && side.hasHangingWrite === true && source.hasHangingWrite !== true)
+      side.hasUndoneWrite = true
     for (const one of mesh.sides) one.oldGeneration = undefined
     side.disk = 'UpToDate'
     // LINSTOR gives a volume's first replica a bitmap UUID for itself, so DRBD takes that resync for unfinished.

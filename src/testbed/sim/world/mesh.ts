@@ -130,6 +130,8 @@ export interface MeshSide {
   hasWritten?: boolean
   /** The write that hangs has reached it. */
   hasHangingWrite?: boolean
+  /** A resync has overwritten that write since. The writer has its acknowledgement, so it neither sends nor marks it again. */
+  hasUndoneWrite?: boolean
   /** Its resync will end without some blocks, which nothing marks. */
   isCutShort?: boolean
   /** Its next resync copies every block. */
@@ -531,7 +533,7 @@ export function writeToMesh(mesh: Mesh, node: number, { passes, isLostFor, nowMs
     const peer = passes(node, end.peer) ? linkedPeer(mesh, side, end) : undefined
     if (!peer?.isUp) {
       if (!side.isHanging) {
-        for (const one of mesh.sides) one.hasHangingWrite = one.isUp && passes(node, one.node)
+        for (const one of mesh.sides) Object.assign(one, { hasHangingWrite: one.isUp && passes(node, one.node), hasUndoneWrite: false })
         side.hangsAt = side.ends.filter(({ connection }) => connection === 'Connected').map((one) => one.peer)
         if (side.disk !== 'UpToDate') side.mirrors = side.hangsAt.filter((one) => looksUpToDate(meshSideOn(mesh, one)))
       }
@@ -552,7 +554,11 @@ export function writeToMesh(mesh: Mesh, node: number, { passes, isLostFor, nowMs
   if (mirrors.length === 0 && side.disk !== 'UpToDate') mirrors = skipped.filter((one) => one.missesNextWrite === true).slice(0, 1)
   skipped = skipped.filter((one) => !mirrors.includes(one))
   for (const one of skipped) if (one.missesNextWrite === true) one.missedAtMs ??= nowMs
-  for (const one of mesh.sides) one.missesNextWrite = one.hasPendingWrite = one.hasHangingWrite = false
+  const undone = side.isHanging && mirrors.some((one) => one.hasUndoneWrite !== true) ? mirrors.filter((one) => one.hasUndoneWrite) : []
+  for (const one of undone) Object.assign(one, { missedAtMs: one.missedAtMs ?? nowMs, isGapHidden: true, isGapUnmarked: true })
+  mirrors = mirrors.filter((one) => !undone.includes(one))
+  skipped.push(...undone)
+  for (const one of mesh.sides) one.missesNextWrite = one.hasPendingWrite = one.hasHangingWrite = one.hasUndoneWrite = false
   const absent = side.ends.filter(({ connection, peer }) => connection !== 'Connected' && side.mirrors?.includes(peer))
   if (side.newGeneration === 'cancelled' && absent.length > 0) side.leftOut ??= absent.map(({ peer }) => peer)
   if (side.leftOut !== undefined && mirrors.length > 0) {
@@ -574,7 +580,7 @@ export function writeToMesh(mesh: Mesh, node: number, { passes, isLostFor, nowMs
   // Generations advance even when a replica's content has a gap.
   const claim: Write = base.head === base.claim ? written : { depth: written.depth, before: base.claim, of: written }
   const targets = base === side ? [side, ...mirrors] : mirrors
-  const isPassedOver = ({ peer }: MeshEnd): boolean => !targets.some((one) => one.node === peer)
+  const isPassedOver = ({ peer }: MeshEnd): boolean => ![...targets, ...undone].some((one) => one.node === peer)
   for (const end of side.ends) if (isPassedOver(end)) passOver(mesh, side, end)
   for (const target of targets) {
     for (const end of target.ends) if (isPassedOver(end) && marksFor(mesh, end)) end.marks += 1
