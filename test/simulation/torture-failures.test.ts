@@ -474,26 +474,30 @@ test('one of three replicas is repaired if it lacks the writes that hung at a de
   expect([site.harm([]).copiedKib > 0, site.suspects]).toEqual([true, []])
 })
 
-test.each([
-  ['goes on', undefined],
-  ['restarts', { kind: 'install', target: 'a2', backMs: 1_000 }],
-])('a resync that overwrites a write of a frozen VM is repeated in full, if the agent of the VM %s', async (_, fault) => {
-  const site = await siteOf({ volumes: [{ home: 'a2', replicas: ['a1', 'b1'] }], fullCopyMs: 10_000 })
-  const [volume] = site.world.volumes as [Mesh]
-  const target = meshSideOn(volume, B1) as MeshSide
-  replaceDisk(site, 'b1', 60_000)
-  await site.wait(5_000)
-  await cutStorage(site, 'a2', 'a1', 500)
-  await cutStorage(site, 'a2', 'b1', 250)
-  // The target notices the cut first, so DRBD does not outdate the source.
-  loseEnd(volume, target, endTo(target, A2) as MeshEnd, { frozen: () => {} })
-  await site.wait(1_500)
-  target.syncedAtMs = 0
-  await site.wait(8_000)
-  if (fault) site.apply(fault)
-  await site.wait(5_000)
-  expect([target.disk, target.hasUndoneWrite]).toEqual(['UpToDate', true])
-  site.apply({ kind: 'heal' })
-  await site.wait(60_000)
-  expect([hasGap(target), site.suspects, site.writers, site.harm([]).violations]).toEqual([false, [], ['a2'], []])
-})
+test.each([false, true])(
+  'a resync that overwrites a write of a frozen VM is repeated in full (no agent sees the thaw: %s)',
+  async (isUnseen) => {
+    const site = await siteOf({ volumes: [{ home: 'a2', replicas: ['a1', 'b1'] }], fullCopyMs: 10_000 })
+    const [volume] = site.world.volumes as [Mesh]
+    const target = meshSideOn(volume, B1) as MeshSide
+    replaceDisk(site, 'b1', 60_000)
+    await site.wait(5_000)
+    await cutStorage(site, 'a2', 'a1', 500)
+    await cutStorage(site, 'a2', 'b1', 250)
+    // The target notices the cut first, so DRBD does not outdate the source.
+    loseEnd(volume, target, endTo(target, A2) as MeshEnd, { frozen: () => {} })
+    await site.wait(1_500)
+    target.syncedAtMs = 0
+    await site.wait(8_000)
+    expect([target.disk, target.hasUndoneWrite]).toEqual(['UpToDate', true])
+    if (isUnseen) {
+      site.apply({ kind: 'install', target: 'a2', backMs: 1_000 })
+      await site.wait(500)
+      site.apply({ kind: 'heal', between: ['a2', 'b1'] })
+    }
+    await site.wait(isUnseen ? 3_000 : 5_000)
+    site.apply({ kind: 'heal' })
+    await site.wait(60_000)
+    expect([hasGap(target), site.suspects, site.writers, site.harm([]).violations]).toEqual([false, [], ['a2'], []])
+  },
+)
