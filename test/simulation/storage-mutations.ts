@@ -94,7 +94,7 @@ export const storageMutations: readonly ScenarioMutation[] = [
   {
     name: 'no agent notices that a writer has resumed in the old generation',
     edits: [
-      edit('domain/drbd/volume/old-generation.ts#nextMirrors', "resource.role !== 'Primary'", 'true'),
+      edit('domain/drbd/volume/old-generation.ts#nextMirrors', "resource.role === 'Primary'", 'false'),
       edit('domain/drbd/volume/accusations.ts#sighting', 'wasAwaited && isLeftAlone', 'false'),
     ],
     scenario: 'replica-returns-in-the-same-generation',

@@ -106,6 +106,15 @@ describe('a replica that the writer had not been writing to', () => {
   })
 })
 
+test('a resync target is not read again until its source reports no mark, three seconds after the thaw', () => {
+  const writing = volumeWith({ a1: {}, b1: { peerDiskState: 'Inconsistent' } }, { role: 'Primary', disk: 'Diskless' })
+  const { mirrors } = nextMirrors({ peers: ['a1'], hasLostAll: true }, repairReading('a2', writing, { nowMs: 1_000 }), undefined)
+  const isLate = (said: Said, nowMs = 4_000) =>
+    lateReplicas({ mirrors, unread: new Set(['b1']) }, writing, repairReading('b1', writing, { said, nowMs }).reportOf).has('b1')
+  const marked = { a1: { repair: { hasMarks: true } } } as const
+  expect([isLate({ a1: {} }, 3_999), isLate({}), isLate(marked), isLate({ a1: {} })]).toEqual([true, true, true, false])
+})
+
 test('a running writer accuses an unfenced resync target that reports an UpToDate disk after its loss', () => {
   const accused = (b1: Said[string], { lostAtMs = -1, isFenced = false, isFrozen = false } = {}) => {
     const writer = volumeWith({ a1: {}, b1: { ...AWAY, peerDiskState: 'Inconsistent' } }, { role: 'Primary', disk: 'Diskless', isFrozen })

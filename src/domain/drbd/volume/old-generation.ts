@@ -18,13 +18,15 @@ import {
 } from '../model.ts'
 import { CUT_SPREAD_MS, REPORT_AGE_MS, SUSPICION_SETTLE_MS } from '../times.ts'
 import { lostAtMsOf, type ReplicaMemory } from './memory.ts'
-import { endTo, type RepairReading } from './suspicion.ts'
+import { endTo, type PeerReport, type RepairReading } from './suspicion.ts'
 
 export interface Mirrors {
   /** The replicas that were connected and UpToDate when the writer was last seen writing. */
   readonly peers: readonly string[]
   /** It has lost each of them since. */
   readonly hasLostAll: boolean
+  /** When it last resumed after that. Not saved. */
+  readonly resumedAtMs?: number | undefined
   readonly late?: LateReplica | undefined
   /** See `overwrittenTargets`. */
   readonly overwritten?: readonly string[] | undefined
@@ -120,6 +122,7 @@ function afterReading(
     one.connectionState === 'Connected' &&
     (hasDisk(one, 'Consistent') || hasDisk(one, 'Outdated'))
   const peers = resource.connections.filter((one) => isConnectedUpToDate(one) || isStill(one)).map(({ peer }) => peer)
+  const resumedAtMs = hasLostAll ? nowMs : before?.resumedAtMs
   const wasMirror = (peer: string): boolean => before?.peers.includes(peer) === true
   const hasRegainedOne = before?.peers.some((peer) => isConnectedTo(resource, peer) && wasLost(peer, resource, lastWriting)) === true
   // During the freeze, another replica can have resynced one that the writer had left behind.
@@ -136,7 +139,7 @@ function afterReading(
     lastWriting !== undefined && connectionTo(resource, peer)?.lossesAtConnect === connectionTo(lastWriting, peer)?.lossesAtConnect
   // Then no other replica can have acknowledged those writes.
   const isOnlyOne = peers.length === 1 && before?.peers.every(hasStayedAway) === true
-  if (!hasLostAll && !hasRegainedOne) return { mirrors: { peers, hasLostAll: false }, leftOut: [] }
+  if (!hasLostAll && !hasRegainedOne) return { mirrors: { peers, hasLostAll: false, resumedAtMs }, leftOut: [] }
   const joined = isOnlyOne ? [] : peers.filter((peer) => !wasMirror(peer))
   const unmarked = joined.filter((peer) => mayHaveParted || isApart(peer))
   // A resync target can have such a replica as its source.
@@ -145,7 +148,7 @@ function afterReading(
   const late = peer !== undefined && markedOn !== undefined ? { peer, markedOn, resumedAtMs: nowMs } : undefined
   // Without its source, no replica has those writes, and no copy could bring them back.
   const overwritten = peers.some(wasMirror) ? (before?.overwritten ?? []) : []
-  return { mirrors: { peers, hasLostAll: false, late }, leftOut: [...absent, ...unmarked, ...targets, ...overwritten] }
+  return { mirrors: { peers, hasLostAll: false, resumedAtMs, late }, leftOut: [...absent, ...unmarked, ...targets, ...overwritten] }
 }
 
 /**
@@ -190,5 +193,11 @@ export function lateReplicas(
   const hasDiskNow = (peer: string): boolean => reportOf(peer) !== undefined && reportOf(peer)?.ends[0]?.isDetached !== true
   const replicas = mirrors.hasLostAll ? connections.filter((one) => !isDisklessPeer(one)).map(({ peer }) => peer) : []
   const behind = replicas.filter((peer) => !mirrors.peers.includes(peer) && hasDiskNow(peer))
-  return new Set([...behind, ...rising, ...(mirrors.late ? [mirrors.late.peer] : [])])
+  // A resync that ends just after the thaw can leave out those writes too.
+  const settledAtMs = (mirrors.resumedAtMs ?? -Infinity) + SUSPICION_SETTLE_MS
+  const mayHaveMarks = (report: PeerReport | undefined, peer: string): boolean =>
+    report === undefined || report.receivedAtMs < settledAtMs || endTo(report, peer)?.repair?.hasMarks === true
+  const writtenTo = mirrors.hasLostAll ? [] : mirrors.peers
+  const unsettled = [...unread].filter((peer) => writtenTo.some((other) => other !== peer && mayHaveMarks(reportOf(other), peer)))
+  return new Set([...behind, ...unsettled, ...rising, ...(mirrors.late ? [mirrors.late.peer] : [])])
 }
