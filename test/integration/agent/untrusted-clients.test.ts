@@ -53,10 +53,11 @@ test('thousands of pipelined requests get only one answer', async () => {
 
 test('idle connections do not block a probe, and the status is not served over the network', async () => {
   const { observePort } = await startedAgent()
+  const page = async (path: string, method = 'GET') => fetch(`http://127.0.0.1:${observePort}${path}`, { method })
+  await until('the agent has its first permit', 10_000, async () => (await page('/readyz')).ok)
   const sockets = Array.from({ length: 200 }, () => connect(observePort, '127.0.0.1').on('error', () => undefined))
   endings.push(() => sockets.forEach((socket) => socket.destroy()))
   await until('all are connected, or closed again', 10_000, () => sockets.every(({ connecting }) => !connecting))
-  const page = async (path: string, method = 'GET') => fetch(`http://127.0.0.1:${observePort}${path}`, { method })
   expect(await (await page('/readyz')).text()).toBe('ok\n')
   expect(withoutAgent(await (await page('/metrics?x=1')).text())).toContain('\nroomfence_epoch 0\n')
   expect((await page('/metrics', 'HEAD')).status).toBe(200)
