@@ -14,6 +14,7 @@ import {
   meshSideOn,
   openMesh,
   signalOn,
+  writeToMesh,
 } from '../../src/testbed/sim/world/mesh.ts'
 import { contains } from '../../src/testbed/sim/world/writes.ts'
 import { Site, type SitePlan } from '../bench/site-life/site.ts'
@@ -501,3 +502,12 @@ test.each([false, true])(
     expect([hasGap(target), site.suspects, site.writers, site.harm([]).violations]).toEqual([false, [], ['a2'], []])
   },
 )
+
+test('a write that hangs does not reach a replica that its writer has disconnected', async () => {
+  const site = await siteOf({ volumes: [{ home: 'a2', replicas: ['a1', 'b1'] }] })
+  const [volume] = site.world.volumes as [Mesh]
+  const end = endTo(meshSideOn(volume, A2) as MeshSide, B1) as MeshEnd
+  end.connection = 'StandAlone'
+  writeToMesh(volume, A2, { passes: (_, to) => to !== A1, isLostFor: () => false, nowMs: site.world.timeline.nowMs })
+  expect([A2, A1, B1].map((node) => meshSideOn(volume, node)?.hasHangingWrite)).toEqual([true, false, false])
+})

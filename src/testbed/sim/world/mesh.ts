@@ -533,8 +533,11 @@ export function writeToMesh(mesh: Mesh, node: number, { passes, isLostFor, nowMs
     const peer = passes(node, end.peer) ? linkedPeer(mesh, side, end) : undefined
     if (!peer?.isUp) {
       if (!side.isHanging) {
-        for (const one of mesh.sides) Object.assign(one, { hasHangingWrite: one.isUp && passes(node, one.node), hasUndoneWrite: false })
         side.hangsAt = side.ends.filter(({ connection }) => connection === 'Connected').map((one) => one.peer)
+        for (const one of mesh.sides) {
+          one.hasHangingWrite = one.isUp && passes(node, one.node) && (one === side || side.hangsAt.includes(one.node))
+          one.hasUndoneWrite = false
+        }
         if (side.disk !== 'UpToDate') side.mirrors = side.hangsAt.filter((one) => looksUpToDate(meshSideOn(mesh, one)))
       }
       side.isHanging = true
