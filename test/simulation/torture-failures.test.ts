@@ -503,11 +503,15 @@ test.each([false, true])(
   },
 )
 
-test('a write that hangs does not reach a replica that its writer has disconnected', async () => {
+test.each([
+  ['reaches a connected replica', 'Connected', 'UpToDate', true],
+  ['does not reach a replica that its writer has disconnected', 'StandAlone', 'UpToDate', false],
+  ['does not reach a replica whose disk has failed', 'Connected', 'Diskless', false],
+])('a write that hangs %s', async (_, connection, disk, isReached) => {
   const site = await siteOf({ volumes: [{ home: 'a2', replicas: ['a1', 'b1'] }] })
   const [volume] = site.world.volumes as [Mesh]
-  const end = endTo(meshSideOn(volume, A2) as MeshSide, B1) as MeshEnd
-  end.connection = 'StandAlone'
+  Object.assign(endTo(meshSideOn(volume, A2) as MeshSide, B1) as MeshEnd, { connection })
+  Object.assign(meshSideOn(volume, B1) as MeshSide, { disk })
   writeToMesh(volume, A2, { passes: (_, to) => to !== A1, isLostFor: () => false, nowMs: site.world.timeline.nowMs })
-  expect([A2, A1, B1].map((node) => meshSideOn(volume, node)?.hasHangingWrite)).toEqual([true, false, false])
+  expect([A2, A1, B1].map((node) => meshSideOn(volume, node)?.hasHangingWrite)).toEqual([true, false, isReached])
 })

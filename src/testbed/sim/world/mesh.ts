@@ -535,7 +535,8 @@ export function writeToMesh(mesh: Mesh, node: number, { passes, isLostFor, nowMs
       if (!side.isHanging) {
         side.hangsAt = side.ends.filter(({ connection }) => connection === 'Connected').map((one) => one.peer)
         for (const one of mesh.sides) {
-          one.hasHangingWrite = one.isUp && passes(node, one.node) && (one === side || side.hangsAt.includes(one.node))
+          const isSent = one === side || (side.hangsAt.includes(one.node) && one.disk !== 'Diskless')
+          one.hasHangingWrite = isSent && one.isUp && passes(node, one.node)
           one.hasUndoneWrite = false
         }
         if (side.disk !== 'UpToDate') side.mirrors = side.hangsAt.filter((one) => looksUpToDate(meshSideOn(mesh, one)))
