@@ -512,6 +512,6 @@ test.each([
   const [volume] = site.world.volumes as [Mesh]
   Object.assign(endTo(meshSideOn(volume, A2) as MeshSide, B1) as MeshEnd, { connection })
   Object.assign(meshSideOn(volume, B1) as MeshSide, { disk })
-  writeToMesh(volume, A2, { passes: (_, to) => to !== A1, isLostFor: () => false, nowMs: site.world.timeline.nowMs })
+  writeToMesh(volume, A2, { passes: (_from, to) => to !== A1, isLostFor: () => false, nowMs: site.world.timeline.nowMs })
   expect([A2, A1, B1].map((node) => meshSideOn(volume, node)?.hasHangingWrite)).toEqual([true, false, isReached])
 })
