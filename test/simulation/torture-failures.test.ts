@@ -5,6 +5,7 @@ import { bindPod } from '../../src/testbed/sim/world/api.ts'
 import { attachUser, runMeshCommand } from '../../src/testbed/sim/world/mesh-changes.ts'
 import { loseEnd } from '../../src/testbed/sim/world/mesh-kernel.ts'
 import {
+  awaitsOutdatedReplica,
   endTo,
   hasGap,
   isReadByWriter,
@@ -504,14 +505,29 @@ test.each([false, true])(
 )
 
 test.each([
-  ['reaches a connected replica', 'Connected', 'UpToDate', true],
-  ['does not reach a replica that its writer has disconnected', 'StandAlone', 'UpToDate', false],
-  ['does not reach a replica whose disk has failed', 'Connected', 'Diskless', false],
-])('a write that hangs %s', async (_, connection, disk, isReached) => {
+  ['reaches a connected replica', 'Connected', 'Connected', 'UpToDate', true],
+  ['does not reach a replica that its writer has disconnected', 'StandAlone', 'Connected', 'UpToDate', false],
+  ['does not reach a replica that has disconnected its writer', 'Connected', 'StandAlone', 'UpToDate', false],
+  ['does not reach a replica whose disk has failed', 'Connected', 'Connected', 'Diskless', false],
+])('a write that hangs %s', async (_, atWriter, atReplica, disk, isReached) => {
   const site = await siteOf({ volumes: [{ home: 'a2', replicas: ['a1', 'b1'] }] })
   const [volume] = site.world.volumes as [Mesh]
-  Object.assign(endTo(meshSideOn(volume, A2) as MeshSide, B1) as MeshEnd, { connection })
+  Object.assign(endTo(meshSideOn(volume, A2) as MeshSide, B1) as MeshEnd, { connection: atWriter })
+  Object.assign(endTo(meshSideOn(volume, B1) as MeshSide, A2) as MeshEnd, { connection: atReplica })
   Object.assign(meshSideOn(volume, B1) as MeshSide, { disk })
   writeToMesh(volume, A2, { passes: (_from, to) => to !== A1, isLostFor: () => false, nowMs: site.world.timeline.nowMs })
   expect([A2, A1, B1].map((node) => meshSideOn(volume, node)?.hasHangingWrite)).toEqual([true, false, isReached])
+})
+
+test('a writer that has lost a resync target is suspended only when it notices the loss of the source', async () => {
+  const site = await siteOf({ volumes: [{ home: 'a2', replicas: ['a1', 'b1'] }] })
+  const [volume] = site.world.volumes as [Mesh]
+  const writer = meshSideOn(volume, A2) as MeshSide
+  replaceDisk(site, 'b1', HOUR_MS)
+  await site.wait(5_000)
+  await cutStorage(site, 'a', 'b', 2_000)
+  site.apply({ kind: 'power-off', target: 'a1' })
+  expect([endTo(writer, A1)?.connection, awaitsOutdatedReplica(volume, writer)]).toEqual(['Connected', false])
+  await site.wait(2_000)
+  expect([endTo(writer, A1)?.connection, awaitsOutdatedReplica(volume, writer)]).toEqual(['Connecting', true])
 })

@@ -381,6 +381,11 @@ export const hasDataAccess = (mesh: Mesh, side: MeshSide): boolean =>
     (end) => end.connection === 'Connected' && !end.isUnread && (linkedPeer(mesh, side, end)?.disk ?? 'UpToDate') === 'UpToDate',
   )
 
+/** A source that is gone counts until DRBD has noticed that. */
+const hasLostLastSource = (mesh: Mesh, side: MeshSide): boolean =>
+  feedOf(mesh, side) === undefined &&
+  !side.ends.some((end) => end.connection === 'Connected' && !end.isUnread && !linkedPeer(mesh, side, end))
+
 export const stateOf = (mesh: Mesh, side: MeshSide): string =>
   side.ends.map((end) => `${end.connection} ${end.losses} ${linkedPeer(mesh, side, end)?.disk}`).join()
 
@@ -393,7 +398,7 @@ export const awaitsOutdatedReplica = (mesh: Mesh, side: MeshSide): boolean =>
   side.isPrimary &&
   side.hasNoReads !== true &&
   side.ends.some(({ isPeerOutdated, isLocked }) => isPeerOutdated && isLocked) &&
-  (feedOf(mesh, side) === undefined || (side.suspendedIn !== undefined && side.suspendedIn === stateOf(mesh, side)))
+  (hasLostLastSource(mesh, side) || (side.suspendedIn !== undefined && side.suspendedIn === stateOf(mesh, side)))
 
 /** A writer without a complete disk has noticed the loss of its last source, and a write hangs. */
 export const hasStrandedWrite = (mesh: Mesh, side: MeshSide): boolean =>
@@ -534,9 +539,9 @@ export function writeToMesh(mesh: Mesh, node: number, { passes, isLostFor, nowMs
     if (!peer?.isUp) {
       if (!side.isHanging) {
         side.hangsAt = side.ends.filter(({ connection }) => connection === 'Connected').map((one) => one.peer)
+        const receivers = [side, ...linkedPeers(mesh, side).filter(({ disk }) => disk !== 'Diskless')]
         for (const one of mesh.sides) {
-          const isSent = one === side || (side.hangsAt.includes(one.node) && one.disk !== 'Diskless')
-          one.hasHangingWrite = isSent && one.isUp && passes(node, one.node)
+          one.hasHangingWrite = receivers.includes(one) && one.isUp && passes(node, one.node)
           one.hasUndoneWrite = false
         }
         if (side.disk !== 'UpToDate') side.mirrors = side.hangsAt.filter((one) => looksUpToDate(meshSideOn(mesh, one)))
