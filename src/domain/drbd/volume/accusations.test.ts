@@ -218,6 +218,11 @@ describe('a fenced peer that has missed writes', () => {
     expect([awaited.accused, back(healthy).accused?.get('b1')?.need]).toEqual([undefined, 'full'])
   })
 
+  test('is accused at the first reading after a boot only if the events show a handshake without a resync', () => {
+    const met = withB1({ signals: { metWithoutResync: 1 } }, { signals: { last: 1 } })
+    expect([met, healthy].map((resource) => need(resource, { previous: undefined }, awaited))).toEqual(['full', undefined])
+  })
+
   test('is accused if the handshake erases its marks, although it stays Outdated', () => {
     const outdated = (outOfSyncKib: number) => back(withB1({ peerDiskState: 'Outdated', outOfSyncKib })).accused?.get('b1')?.need
     expect([outdated(0), outdated(4)]).toEqual(['full', undefined])

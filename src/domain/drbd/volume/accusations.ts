@@ -206,9 +206,10 @@ function sighting(
   // A third replica may have resynced the peer unseen, and so may this one before the agent started. But no resync ends without the writer.
   const isOnlySource =
     resource.role === 'Primary' || resource.connections.every((one) => one === connection || isDisklessPeer(one) || isRuledOut(one))
+  // After a boot, the two can connect before the first reading. The events then show the handshake.
+  const hasSeenReturn = previous !== undefined || signals?.metWithoutResync !== undefined
   const isLeftAlone =
-    rise !== undefined ||
-    (isOnlySource && previous !== undefined && (isConnectedUpToDate(connection) || hasLostMarks(connection, previous)))
+    rise !== undefined || (isOnlySource && hasSeenReturn && (isConnectedUpToDate(connection) || hasLostMarks(connection, previous)))
   const isAccusedByClient = resource.connections.some((one) => isDisklessPeer(one) && accusationIn(endTo(reportOf(one.peer), peer)))
   const adopted = reportOf(peer)?.ends[0]?.repair?.suspicion
   const isAdopted = adopted !== undefined
@@ -222,8 +223,8 @@ function sighting(
 }
 
 /** A handshake that finds one generation erases the marks, and begins no resync. */
-function hasLostMarks(connection: Connection, previous: Resource): boolean {
-  const before = connectionTo(previous, connection.peer)
+function hasLostMarks(connection: Connection, previous: Resource | undefined): boolean {
+  const before = previous && connectionTo(previous, connection.peer)
   return isSkippedPeer(connection) && before !== undefined && markedKib(connection) < Math.max(markedKib(before), 1)
 }
 
