@@ -108,6 +108,20 @@ test('a VM reads a suspect replica just after an adjust', async () => {
   expect([before, during.length > 0, staleReaders(site)]).toEqual([[], true, []])
 })
 
+test('a VM that starts as the sound replica connects does not read the suspect one, even if its agent is late', async () => {
+  const site = await withSuspectsOnB1({}, true)
+  site.apply({ kind: 'unfence', target: 'b1' })
+  await site.wait(30_000)
+  await cutStorage(site, 'b2', 'a1', 0)
+  bindPod(site.world, 5, B2)
+  await site.wait(15_000)
+  const before = site.writers[5]
+  site.apply({ kind: 'storage', target: 'b2', how: 'hang', forMs: 3_000 })
+  site.apply({ kind: 'heal' })
+  await site.wait(2_000)
+  expect([before, site.writers[5], staleReaders(site)]).toEqual([undefined, 'b2', []])
+})
+
 test('a VM reads old data while every replica is suspect', async () => {
   const site = await withSuspectsOnB1()
   await cutStorage(site, 'a2', 'a1', 750)

@@ -301,6 +301,23 @@ test('a diskless Secondary does not return to a suspect replica while the other 
   expect(planReads(viewOf('a2', resource, { shown: shownOf(resource, ['b1']), unread: new Set(['b1']) }), false)).toBeUndefined()
 })
 
+test('a diskless Secondary stops reading a suspect replica while freeze mode makes it wait for a sound one', () => {
+  const commandWith = (a1: End, { isOwnUpToDate = true, fencing = 'resource-and-stonith', suspects = ['b1'] } = {}) => {
+    const resource = volumeWith({ a1, b1: {} }, { disk: 'Diskless' })
+    const shown = shownOf(resource)
+    const view = viewOf('a2', resource, {
+      shown: { ...shown, connections: shown.connections.map((one) => (one.peer === 'a1' ? { ...one, fencing } : one)) },
+      suspects: new Map(suspects.map((peer) => [peer, 'full'])),
+      reportOf: (peer) => [storageEntry('a2', { isOwnUpToDate: peer === 'a1' && isOwnUpToDate })],
+    })
+    return planReads(view, false)?.command.kind
+  }
+  expect(commandWith(AWAY)).toBe('reads-off')
+  const mayOpenWithoutIt = [commandWith({ ...AWAY, peerDiskState: 'Outdated' }), commandWith(AWAY, { fencing: 'dont-care' })]
+  const isNotSound = [commandWith(AWAY, { isOwnUpToDate: false }), commandWith(AWAY, { suspects: ['a1', 'b1'] })]
+  expect([...mayOpenWithoutIt, ...isNotSound]).toEqual([undefined, undefined, undefined, undefined])
+})
+
 test('a node with a disk stops reading a suspect peer only if it avoids its own UpToDate disk', () => {
   const commandOf = (disk, prefersRemote) => {
     const resource = volumeWith({ a1: {}, b1: {} }, { role: 'Primary', disk })

@@ -208,6 +208,14 @@ function expectsReadable(view: RepairView): boolean {
   return connections.some((one) => !isDisklessPeer(one) && !isSuspectPeer(view, one.peer) && isUsable(one))
 }
 
+/** Freeze mode keeps a Secondary closed until that replica connects. A pod can then open the volume before the agent has acted. */
+function awaitsSoundReplica(view: RepairView): boolean {
+  const { resource, shown, reportOf } = view
+  const isAwaited = (one: Connection): boolean => one.connectionState !== 'Connected' && !hasDisk(one, 'Outdated') && isFreezing(shown, one)
+  const isSound = ({ peer }: Connection): boolean => !isSuspectPeer(view, peer) && reportOf(peer)?.[0]?.isOwnUpToDate === true
+  return resource.role !== 'Primary' && resource.connections.some((one) => isAwaited(one) && isSound(one))
+}
+
 /** It precedes every other step, so the writer can read its last replica before it is thawed. */
 export function planReads(view: RepairView, isAboutToThaw: boolean): Run | undefined {
   const { resource, shown, suspects, unread, late } = view
@@ -218,11 +226,12 @@ export function planReads(view: RepairView, isAboutToThaw: boolean): Run | undef
   // DRBD ends the freeze for a replica that it has outdated. The writer then waits only as long as it reads no other.
   const isSuspended = resource.suspended.fencing || resource.suspended.noData || resource.mayBeFrozen === true
   const mayStayOff = isDiskless(resource) && (isSuspended || resource.role !== 'Primary') && !isAboutToThaw && expectsReadable(view)
+  const isWaiting = view.mirrors !== undefined || awaitsSoundReplica(view)
   for (const connection of resource.connections) {
     const { peer, peerNodeId } = connection
     const target = { resource: resource.name, peer, peerNodeId }
     const mayBeNeeded = view.mayThawAgain && isConnectedUpToDate(connection)
-    const isOffWhileFrozen = unread.has(peer) || (view.mirrors !== undefined && canStopReads(shown, connection) && !mayBeNeeded)
+    const isOffWhileFrozen = unread.has(peer) || (isWaiting && canStopReads(shown, connection) && !mayBeNeeded)
     const isWorse = unread.has(peer) && suspects.get(peer) === 'full' && readsUnmarkedSuspect(view)
     const isUnwanted = isSuspectPeer(view, peer) && (mayStop || isWorse || (isOffWhileFrozen && mayStayOff))
     // LINSTOR's adjust turns reads on again.
