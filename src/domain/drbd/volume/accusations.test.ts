@@ -219,8 +219,9 @@ describe('a fenced peer that has missed writes', () => {
   })
 
   test('is accused at the first reading after a boot only if the events show a handshake without a resync', () => {
-    const met = withB1({ signals: { metWithoutResync: 1 } }, { signals: { last: 1 } })
-    expect([met, healthy].map((resource) => need(resource, { previous: undefined }, awaited))).toEqual(['full', undefined])
+    const needAfter = (signals: End['signals']) => need(withB1({ signals }, { signals: { last: 2 } }), { previous: undefined }, awaited)
+    const events = [{ metWithoutResync: 1 }, { metWithoutResync: 1, resyncedTo: 2 }, {}]
+    expect(events.map(needAfter)).toEqual(['full', undefined, undefined])
   })
 
   test('is accused if the handshake erases its marks, although it stays Outdated', () => {

@@ -206,8 +206,8 @@ function sighting(
   // A third replica may have resynced the peer unseen, and so may this one before the agent started. But no resync ends without the writer.
   const isOnlySource =
     resource.role === 'Primary' || resource.connections.every((one) => one === connection || isDisklessPeer(one) || isRuledOut(one))
-  // After a boot, the two can connect before the first reading. The events then show the handshake.
-  const hasSeenReturn = previous !== undefined || signals?.metWithoutResync !== undefined
+  // After a boot, the two can connect before the first reading. If this agent was already running, the events show the handshake.
+  const hasSeenReturn = previous !== undefined || (signals?.metWithoutResync !== undefined && signals.resyncedTo === undefined)
   const isLeftAlone =
     rise !== undefined || (isOnlySource && hasSeenReturn && (isConnectedUpToDate(connection) || hasLostMarks(connection, previous)))
   const isAccusedByClient = resource.connections.some((one) => isDisklessPeer(one) && accusationIn(endTo(reportOf(one.peer), peer)))
