@@ -101,6 +101,14 @@ describe('a peer is accused', () => {
     expect([afterAbsence(suspect), afterAbsence({}), afterAbsence(suspect, true)]).toEqual(['full', undefined, undefined])
   })
 
+  test('in full beside a third replica that is incomplete, unless that one is away and may have caught up', () => {
+    const afterAbsence = (a2: End) => {
+      const [resource, previous] = [{}, { ...AWAY, outOfSyncKib: 4 }].map((b1) => withB1(b1, {}, { ...a2, peerDiskState: 'Inconsistent' }))
+      return need(resource as Resource, { previous }, { awaitingResync: new Set(['b1']) })
+    }
+    expect([afterAbsence({}), afterAbsence(AWAY)]).toEqual(['full', undefined])
+  })
+
   test('but not on that ground by a replica that is behind, or was just resynced', () => {
     const afterAbsence = (resource: Resource) => {
       const change = { previous: withB1({ ...AWAY, outOfSyncKib: 4 }, {}, {}), said: { a2: { repair: { suspicion: 'marks' } } } } as const

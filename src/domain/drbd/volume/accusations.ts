@@ -200,9 +200,11 @@ function sighting(
   // A resync target or a failed disk cannot have served the writer in place of the peer.
   const isIncomplete = [resource, previous].every((one) => one !== undefined && (hasDisk(one, 'Inconsistent') || hasDisk(one, 'Diskless')))
   const rise = isNew(signals?.peerDiskRose, reading) && hasWriterWithoutDisk(reading) && !isIncomplete ? signals.peerDiskRose : undefined
-  // A resync from a suspect proves nothing. Only a sound replica says so, to leave a source: its own resync may have just made it suspect.
+  // An incomplete replica is no source, and a resync from a suspect proves nothing.
+  // Only a sound replica says so, to leave a source: its own resync may have just made it suspect.
   const isSound = !reading.isSuspect && resource.resyncs === previous?.resyncs && hasDisk(resource, 'UpToDate')
-  const isRuledOut = (one: Connection): boolean => isSound && reportOf(one.peer)?.ends[0]?.repair?.suspicion !== undefined
+  const isRuledOut = (one: Connection): boolean =>
+    isSound && (isIncompletePeer(one) || reportOf(one.peer)?.ends[0]?.repair?.suspicion !== undefined)
   // A third replica may have resynced the peer unseen, and so may this one before the agent started. But no resync ends without the writer.
   const isOnlySource =
     resource.role === 'Primary' || resource.connections.every((one) => one === connection || isDisklessPeer(one) || isRuledOut(one))
