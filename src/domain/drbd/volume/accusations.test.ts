@@ -102,11 +102,12 @@ describe('a peer is accused', () => {
   })
 
   test('in full beside a third replica that is incomplete, unless that one is away and may have caught up', () => {
-    const afterAbsence = (a2: End) => {
+    const afterAbsence = (a2: End, before: Accusations = { awaitingResync: new Set(['b1']) }) => {
       const [resource, previous] = [{}, { ...AWAY, outOfSyncKib: 4 }].map((b1) => withB1(b1, {}, { ...a2, peerDiskState: 'Inconsistent' }))
-      return need(resource as Resource, { previous }, { awaitingResync: new Set(['b1']) })
+      return need(resource as Resource, { previous }, before)
     }
     expect([afterAbsence({}), afterAbsence(AWAY)]).toEqual(['full', undefined])
+    expect(afterAbsence({}, { lackingUnshared: new Set(['b1', 'a2']) })).toBeUndefined()
   })
 
   test('but not on that ground by a replica that is behind, or was just resynced', () => {
@@ -230,6 +231,11 @@ describe('a fenced peer that has missed writes', () => {
     const needAfter = (signals: End['signals']) => need(withB1({ signals }, { signals: { last: 2 } }), { previous: undefined }, awaited)
     const events = [{ metWithoutResync: 1 }, { metWithoutResync: 1, resyncedTo: 2 }, {}]
     expect(events.map(needAfter)).toEqual(['full', undefined, undefined])
+  })
+
+  test('awaits no resync that the events show, even if the first reading is ahead of them', () => {
+    const resource = { ...withB1({ signals: { resyncedTo: 1 } }, { signals: { last: 1 } }), isAheadOfEvents: true } as const
+    expect(next(resource, { previous: undefined }, awaited).awaitingResync).toBeUndefined()
   })
 
   test('is accused if the handshake erases its marks, although it stays Outdated', () => {

@@ -57,6 +57,8 @@ export interface Accusations {
   readonly hasUnrepairedPeer?: true | undefined
 }
 
+type MissedWrites = 'acknowledged' | 'unshared' | undefined
+
 export interface AccusationReading extends RepairReading {
   /** This node's own replica is suspect. */
   readonly isSuspect: boolean
@@ -111,7 +113,8 @@ export function nextAccusations(
   for (const connection of resource.connections) {
     if (isDisklessPeer(connection)) continue
     const { peer } = connection
-    const hasResynced = isResynced(connection, reading) || isNew(connection.signals?.resyncedFrom, reading)
+    const { resyncedFrom, resyncedTo } = connection.signals ?? {}
+    const hasResynced = isResynced(connection, reading) || isNew(resyncedFrom, reading) || isNew(resyncedTo, reading)
     const wasAwaited = !hasResynced && before.awaitingResync?.has(peer) === true
     const wasLacking = !hasResynced && keepsUnshared && before.lackingUnshared?.has(peer) === true
     // A short resync would look like none.
@@ -127,12 +130,14 @@ export function nextAccusations(
     const differs = wasLacking && !givesWay && !wasAwaited && !mayFollow
     const isLeftDiffering = differs && before.lackingUnshared?.size === 1 && !hasUnrepairedPeer
     hasUnrepairedPeer ||= differs && !isLeftDiffering
-    const needsResync = wasAwaited || (wasLacking && !givesWay)
+    const lacks = wasAwaited ? 'acknowledged' : wasLacking && !givesWay ? 'unshared' : undefined
     // That erased a writer's marks, even if no reading shows the connection. A resync that follows copies too little.
     const isErased =
       resource.role === 'Primary' && before.awaitingResync?.has(peer) === true && isNew(connection.signals?.metWithoutResync, reading)
     const known = before.accused?.get(peer)
-    const seen = isDiskless(resource) ? undefined : sighting(connection, needsResync && !isUndecided, isErased || isLeftDiffering, reading)
+    const seen = isDiskless(resource)
+      ? undefined
+      : sighting(connection, isUndecided ? undefined : lacks, isErased || isLeftDiffering, reading)
     const found = seen && known?.need !== 'full' ? { ...seen, signal: known?.signal ?? seen.signal, atMs: nowMs } : known
     if (found === undefined) continue
     const accusation = found.need === 'marks' && isDisturbedAfter(found.signal, reading) ? { ...found, need: 'full' as const } : found
@@ -188,15 +193,16 @@ export function lastingAccusations(accused: Accusations['accused']): Accusations
   return unlessEmpty(new Map([...(accused ?? [])].filter(([, one]) => one.isRelayed !== true)))
 }
 
+/** @param lacks the writes for which the peer needed a resync at the previous reading */
 function sighting(
   connection: Connection,
-  wasAwaited: boolean,
+  lacks: MissedWrites,
   isUnmarked: boolean,
   reading: AccusationReading,
 ): Omit<Accusation, 'atMs'> | undefined {
   const { resource, previous, reportOf } = reading
   const { peer, signals } = connection
-  const signal = lastSignal(reading)
+  const [signal, wasAwaited] = [lastSignal(reading), lacks !== undefined]
   // A resync target or a failed disk cannot have served the writer in place of the peer.
   const isIncomplete = [resource, previous].every((one) => one !== undefined && (hasDisk(one, 'Inconsistent') || hasDisk(one, 'Diskless')))
   const rise = isNew(signals?.peerDiskRose, reading) && hasWriterWithoutDisk(reading) && !isIncomplete ? signals.peerDiskRose : undefined
@@ -204,12 +210,12 @@ function sighting(
   // Only a sound replica says so, to leave a source: its own resync may have just made it suspect.
   const isSound = !reading.isSuspect && resource.resyncs === previous?.resyncs && hasDisk(resource, 'UpToDate')
   const isRuledOut = (one: Connection): boolean =>
-    isSound && (isIncompletePeer(one) || reportOf(one.peer)?.ends[0]?.repair?.suspicion !== undefined)
+    isSound && ((lacks === 'acknowledged' && isIncompletePeer(one)) || reportOf(one.peer)?.ends[0]?.repair?.suspicion !== undefined)
   // A third replica may have resynced the peer unseen, and so may this one before the agent started. But no resync ends without the writer.
   const isOnlySource =
     resource.role === 'Primary' || resource.connections.every((one) => one === connection || isDisklessPeer(one) || isRuledOut(one))
   // After a boot, the two can connect before the first reading. If this agent was already running, the events show the handshake.
-  const hasSeenReturn = previous !== undefined || (signals?.metWithoutResync !== undefined && signals.resyncedTo === undefined)
+  const hasSeenReturn = previous !== undefined || signals?.metWithoutResync !== undefined
   const isLeftAlone =
     rise !== undefined || (isOnlySource && hasSeenReturn && (isConnectedUpToDate(connection) || hasLostMarks(connection, previous)))
   const isAccusedByClient = resource.connections.some((one) => isDisklessPeer(one) && accusationIn(endTo(reportOf(one.peer), peer)))
@@ -272,7 +278,7 @@ function hasGainedMarks(connection: Connection, reading: RepairReading, isAway =
 const isVerifying = ({ volumes }: Connection): boolean => volumes.some(({ replicationState }) => replicationState.startsWith('Verify'))
 
 /** Which writes the peer has missed since the previous reading. */
-function missedWrites(connection: Connection, reading: AccusationReading): 'acknowledged' | 'unshared' | undefined {
+function missedWrites(connection: Connection, reading: AccusationReading): MissedWrites {
   const { resource, previous, isTakenOver } = reading
   if (isWrittenAround(resource, connection)) return 'acknowledged'
   const isOutdated = isSkippedPeer(connection)
