@@ -62,7 +62,7 @@ export function alarmsOf({ resource, saved, suspects, unready, stalls, refusals 
       raise(
         'path-cut',
         peer,
-        `the writer of ${name} is frozen: DRBD has no connection to ${peer}, which is alive. Repair the storage network between them, and it resumes. If that network works, DRBD refuses the replica (docs/drbd-repairs.md#a-refused-connection)`,
+        `the writer of ${name} is frozen: DRBD has no connection to ${peer}, which is alive. Repair the storage network between them, and it resumes. If that network works, DRBD may be refusing the replica (docs/drbd-repairs.md#a-refused-connection)`,
       )
     if (isWriter && isSkippedPeer(connection)) accused.add(peer)
     if (isRefusedForGood(refusals?.get(peer), facts.nowMs))
