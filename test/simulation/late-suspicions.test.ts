@@ -37,18 +37,19 @@ async function outcome(sign: 'rise' | 'mark', when: 'before' | 'after') {
     await site.wait(250)
     for (const suspect of site.suspects) suspected.add(suspect)
   }
-  expect([hasGap(source), site.suspects, site.harm([]).violations]).toEqual([false, [], []])
-  return { wasSuspect: suspected.has('vm0 on b1'), hasGap: hasGap(target) }
+  expect([hasGap(source), site.suspects]).toEqual([false, []])
+  return { wasSuspect: suspected.has('vm0 on b1'), hasGap: hasGap(target), violations: [...new Set(site.harm([]).violations)] }
 }
 
 test('the target is repaired if its resync began after the disk of the source rose', async () => {
-  expect(await outcome('rise', 'before')).toEqual({ wasSuspect: true, hasGap: false })
+  expect(await outcome('rise', 'before')).toEqual({ wasSuspect: true, hasGap: false, violations: [] })
 })
 
 test('the target is not suspect if its resync began before that', async () => {
-  expect(await outcome('rise', 'after')).toEqual({ wasSuspect: false, hasGap: false })
+  expect(await outcome('rise', 'after')).toEqual({ wasSuspect: false, hasGap: false, violations: [] })
 })
 
 test('the target keeps the gap if only a mark on the third replica shows it (docs/limits.md)', async () => {
-  expect(await outcome('mark', 'before')).toEqual({ wasSuspect: false, hasGap: true })
+  const violations = ['lost-write: vm0: the replica on b1 lacks a write, and no agent reports that']
+  expect(await outcome('mark', 'before')).toEqual({ wasSuspect: false, hasGap: true, violations })
 })

@@ -188,6 +188,18 @@ test('a disk that is replaced while its VM is frozen is copied again, because DR
   expect([before, incomplete(), site.suspects, site.harm([]).violations]).toEqual([1, 0, [], []])
 })
 
+test('a new disk gets the pending write of a frozen VM if its node has rebooted since the old disk failed', async () => {
+  const site = await siteOf([{ home: 'a2', replicas: ['a1', 'b1', 'b2'] }], { paths: 2, hasReconnectRaces: true })
+  for (const to of ['a', 'b1']) site.apply({ kind: 'cut', from: 'b2', to, isOneWay: false, path: STORAGE_PATH })
+  await site.wait(3_000)
+  site.apply({ kind: 'storage', target: 'b1', how: 'disk-fails' })
+  const disk = site.world.volumes[0]?.sides.find(({ node }) => node === 2)
+  const wasPending = disk?.hasPendingWrite
+  site.apply({ kind: 'power-off', target: 'b1' })
+  site.apply({ kind: 'storage', target: 'b1', how: 'disk-replaced' })
+  expect([wasPending, disk?.disk, disk?.isCutShort]).toEqual([true, 'Inconsistent', false])
+})
+
 test('a suspicion ends with the full copy although a VM has started on its target, beside a third replica', async () => {
   const site = await siteOf([{ home: 'a2', replicas: ['a1', 'b1', 'b2'] }], { hasReconnectRaces: true, fullCopyMs: 60_000 })
   await cutAndMiss(site, 'b1', ['a', 'b2'])

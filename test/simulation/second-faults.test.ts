@@ -1,7 +1,7 @@
 /** A second fault strikes while a volume has only one complete replica, or one complete room. */
 import { expect, test } from 'vitest'
 import { bindPod } from '../../src/testbed/sim/world/api.ts'
-import { copyAnew } from '../../src/testbed/sim/world/mesh-changes.ts'
+import { acceptAsItIs, copyAnew } from '../../src/testbed/sim/world/mesh-changes.ts'
 import { hasGap, type Mesh, type MeshSide, meshSideOn } from '../../src/testbed/sim/world/mesh.ts'
 import { Site, type SitePlan } from '../bench/site-life/site.ts'
 
@@ -37,6 +37,45 @@ test.each([
   await site.wait(120_000)
   expect([gapsOf(site), site.suspects, site.world.counts.get('drbd copy-all') ?? 0]).toEqual([[], [], fullCopies])
   expect(site.harm([])).toMatchObject({ violations: [], down: 0 })
+})
+
+test.each([
+  ['a busy VM loses its last writes on the absent replica, which the observer reports', false, [2]],
+  ['a VM that had stopped writing loses none', true, []],
+])('if the agent of the last replica is down from the loss of the writer until a power loss, %s', async (_, isIdle, gaps) => {
+  const site = await siteWith([{ home: 'a2', replicas: ['a1', 'b1'] }])
+  await power(site, 'power-off', 'b1', 30_000)
+  if (isIdle) for (const side of site.world.volumes[0]?.sides ?? []) side.isSuspended = side.isPrimary
+  await site.wait(500)
+  site.apply({ kind: 'crash', target: 'a1', backMs: HOUR_MS })
+  await power(site, 'power-off', 'a2', 3_000)
+  await power(site, 'power-off', 'a1', 1_000)
+  await power(site, 'power-on', 'a', 30_000)
+  await power(site, 'power-on', 'b1', 10_000)
+  site.apply({ kind: 'unfence', target: 'a', isChecked: true })
+  await site.wait(120_000)
+  const reported = gaps.map(() => 'lost-write: vm0: the replica on b1 lacks a write, and no agent reports that')
+  expect([gapsOf(site), site.suspects, [...new Set(site.harm([]).violations)]]).toEqual([gaps, [], reported])
+})
+
+test('the last writes of a VM stay unconfirmed while it is frozen for another replica', async () => {
+  const site = await siteWith([{ home: 'a2', replicas: ['a1', 'b1', 'b2'] }], { paths: 2 })
+  await power(site, 'power-off', 'b2', 40_000)
+  site.apply({ kind: 'cut', from: 'a2', to: 'b1', isOneWay: false, path: 1 })
+  await site.wait(3_000)
+  const source = meshSideOn(site.world.volumes[0] as Mesh, 0) as MeshSide
+  expect(source.ends.filter(({ awaitsPeerAck }) => awaitsPeerAck).map(({ peer }) => peer)).toEqual([1])
+})
+
+test('the observer reports replicas that still differ after an operator has accepted the one with a gap', async () => {
+  const site = await siteWith([{ home: 'a2', replicas: ['a1', 'b1'] }])
+  const mesh = site.world.volumes[0] as Mesh
+  const chosen = meshSideOn(mesh, 2) as MeshSide
+  chosen.head = chosen.head?.before
+  await site.wait(1_000)
+  acceptAsItIs(mesh, chosen)
+  await site.wait(25_000)
+  expect(site.harm([]).violations).toEqual(['lost-write: vm0: the replica on b1 lacks a write, and no agent reports that'])
 })
 
 test.each<[string, readonly string[], boolean]>([

@@ -1,14 +1,17 @@
 /** What the agents say of their replicas, and what they do about their votes, against the truth. */
 import { memberOf } from '../../../consensus/protocol/membership.ts'
 import { isStillCurrent } from '../../../domain/drbd/volume/saved-verdicts.ts'
-import { hasGap, linkedPeer, type Mesh, meshSideOn } from '../world/mesh.ts'
+import { hasGap, linkedPeer, type Mesh, type MeshSide, meshSideOn } from '../world/mesh.ts'
 import type { SimNode, World } from '../world/world.ts'
 import { contains } from '../world/writes.ts'
+import { allow } from './exceptions.ts'
 import { areTogether } from './history.ts'
 import { violate, violateFor } from './violations.ts'
 
 /** A reading, a review and a save. */
 const MAX_STALE_VERDICT_MS = 10_000
+/** The slowest rule is the writer's accusation of a late replica, after 13 s. */
+const MAX_UNREPORTED_GAP_MS = 20_000
 /** Many times `rejoin.settleMs` and an epoch. */
 const MAX_WITHHELD_VOTE_MS = 60_000
 
@@ -33,6 +36,31 @@ export function checkVerdicts(world: World, mesh: Mesh): void {
     side.staleVerdictSinceMs = undefined
     violateFor(world, mesh.vm, 'P4 no stale start', `${node?.name} calls its replica of ${mesh.name} current, although it lacks a write`)
   }
+}
+
+/** Connected replicas of one generation that differ in an acknowledged write raise an alarm, while all agents of the volume work. */
+export function checkGaps(world: World, mesh: Mesh): void {
+  const { nodes, timeline } = world
+  const isSilent = ({ node: index }: MeshSide): boolean => {
+    const node = nodes[index]
+    const { suspicion, accused, differing } = node?.storage?.runtime.saved(mesh.name) ?? {}
+    return node !== undefined && isWorking(world, node) && (suspicion ?? accused ?? differing) === undefined
+  }
+  const lacksWriteOf = (side: MeshSide, other: MeshSide): boolean =>
+    side.head !== other.head && side.claim === other.claim && other.disk === 'UpToDate' && !contains(side.head, other.head)
+  const isLacking = (side: MeshSide): boolean =>
+    side.disk === 'UpToDate' &&
+    mesh.sides.some((other) => other.part === 'replica' && other.head !== side.head) &&
+    side.ends.every((end) => linkedPeer(mesh, side, end) !== undefined) &&
+    mesh.sides.every(isSilent) &&
+    mesh.sides.some((other) => lacksWriteOf(side, other))
+  const lacking = mesh.sides.find(isLacking)
+  if (lacking && mesh.hasWrittenAlone) allow(world, 'divergedReplicas')
+  mesh.unreportedSinceMs = lacking && !mesh.hasWrittenAlone ? (mesh.unreportedSinceMs ?? timeline.nowMs) : undefined
+  if (!lacking || timeline.nowMs - (mesh.unreportedSinceMs ?? timeline.nowMs) <= MAX_UNREPORTED_GAP_MS) return
+  mesh.unreportedSinceMs = undefined
+  const text = `${mesh.name}: the replica on ${nodes[lacking.node]?.name} lacks a write, and no agent reports that`
+  violateFor(world, mesh.vm, 'lost-write', text)
 }
 
 /** P7 counts only the votes that the agents have given out. So a vote that waits for nothing but a resync is a violation of its own. */

@@ -178,6 +178,7 @@ export function rebootMesh(mesh: Mesh, node: number): boolean {
     // A crashed writer resyncs its activity log at the next connection.
     if (end.isSkipped && peer) peer.claim = generationAt(peer.claim, peer.head?.depth ?? 0)
     if (end.hasUnsavedMarks === true && peer) loseMarks(mesh, side, peer)
+    end.awaitsPeerAck = false
     end.isSkipped = false
     end.isBlocked = false
     end.isPaused = false
@@ -186,6 +187,7 @@ export function rebootMesh(mesh: Mesh, node: number): boolean {
     end.silentSinceMs = Infinity
   }
   side.isUp = false
+  side.hasPendingWrite = false
   side.newGeneration = undefined
   side.exposed = mesh.hasReconnectRaces === true && side.part !== 'replica' ? 'none' : undefined
   side.isSuspended = false

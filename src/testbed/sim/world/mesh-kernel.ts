@@ -97,11 +97,15 @@ const isSilent = (end: MeshEnd): boolean => end.connection === 'Connected' && en
 
 const isWriterEnd = (end: MeshEnd): boolean => end.connection === 'Connected' && end.isPeerPrimary
 
+const hasSilentPeer = (mesh: Mesh, { node, ends }: MeshSide, { passes }: MeshEvents): boolean =>
+  ends.some(({ connection, peer }) => connection === 'Connected' && !(passes(node, peer) && meshSideOn(mesh, peer)?.isUp === true))
+
 function watch(mesh: Mesh, side: MeshSide, end: MeshEnd, events: MeshEvents): void {
   const isPassing = meshSideOn(mesh, end.peer)?.isUp === true && events.passes(side.node, end.peer)
   if (isPassing && linkedPeer(mesh, side, end)) {
     end.silentSinceMs = Infinity
     const peer = meshSideOn(mesh, end.peer)
+    end.awaitsPeerAck &&= peer !== undefined && (peer.isHanging || hasSilentPeer(mesh, peer, events))
     end.isPeerPrimary = peer?.isPrimary === true
     end.isPeerIncomplete = peer?.disk === 'Inconsistent'
     end.isFragile &&= end.isPeerIncomplete
@@ -147,7 +151,8 @@ export function loseEnd(mesh: Mesh, side: MeshSide, end: MeshEnd, events: Pick<M
   signal(mesh, side, end.isPeerPrimary || meshSideOn(mesh, end.peer)?.part === 'replica' ? 'disturbed' : 'last')
   if (end.isPeerPrimary) loseWriter(mesh, side, meshSideOn(mesh, end.peer))
   side.hasJustLostWriter ||= end.isPeerPrimary
-  const marksLate = mesh.hasReconnectRaces === true && end.isPeerPrimary && meshSideOn(mesh, end.peer)?.part !== 'replica'
+  const marksLate = mesh.hasReconnectRaces === true && end.awaitsPeerAck === true && meshSideOn(mesh, end.peer)?.part !== 'replica'
+  end.awaitsPeerAck = false
   for (const one of side.ends) one.hasUnsavedMarks = marksLate && one.connection !== 'Connected' && one.marks > 0
   if (side.resyncsFrom === end.peer) side.resyncsFrom = undefined
   // Only a writer that still has data starts a new generation.

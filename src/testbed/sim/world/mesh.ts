@@ -35,6 +35,8 @@ export interface MeshEnd {
   marks: number
   /** Some of them were set at the loss of the writer, and are only in memory until a connection closes or opens. */
   hasUnsavedMarks?: boolean
+  /** The writer has not told this replica which others have its last write. It does so 100 ms after each replica has confirmed the barrier. */
+  awaitsPeerAck?: boolean
   /** A Consistent source was promoted during its resync to the peer. DRBD closes the connection when the peer's role changes. */
   isFragile?: boolean
   /** This replica lost a Primary while it was a resync source of the peer, or the peer did not have that Primary. See `staysConsistent`. */
@@ -216,6 +218,8 @@ export interface Mesh extends WriteHistory {
   thawedWrite?: Write | undefined
   /** Since when a suspect replica has waited for its repair. */
   suspectSinceMs?: number | undefined
+  /** Since when its replicas have differed without an alarm. */
+  unreportedSinceMs?: number | undefined
   /** The newest write that existed only on a replica which LINSTOR evicted and replaced. */
   evictedHead?: Write | undefined
   /** Nodes that `linstor node lost` has removed from it. That is no proof that they have stopped. */
@@ -592,7 +596,10 @@ export function writeToMesh(mesh: Mesh, node: number, { passes, isLostFor, nowMs
   const isPassedOver = ({ peer }: MeshEnd): boolean => ![...targets, ...undone].some((one) => one.node === peer)
   for (const end of side.ends) if (isPassedOver(end)) passOver(mesh, side, end)
   for (const target of targets) {
-    for (const end of target.ends) if (isPassedOver(end) && marksFor(mesh, end)) end.marks += 1
+    for (const end of target.ends) {
+      if (end.peer === node) end.awaitsPeerAck = true
+      else if (isPassedOver(end) && marksFor(mesh, end)) end.marks += 1
+    }
     // An earlier gap remains.
     target.head = target.head === before ? written : { depth: written.depth, before: target.head, of: written }
     target.claim = claim
