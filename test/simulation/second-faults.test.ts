@@ -3,6 +3,7 @@ import { expect, test } from 'vitest'
 import { bindPod } from '../../src/testbed/sim/world/api.ts'
 import { acceptAsItIs, copyAnew } from '../../src/testbed/sim/world/mesh-changes.ts'
 import { hasGap, type Mesh, type MeshSide, meshSideOn } from '../../src/testbed/sim/world/mesh.ts'
+import { lacksDataOf } from '../../src/testbed/sim/world/writes.ts'
 import { Site, type SitePlan } from '../bench/site-life/site.ts'
 
 const HOUR_MS = 3_600_000
@@ -76,6 +77,12 @@ test('the observer reports replicas that still differ after an operator has acce
   acceptAsItIs(mesh, chosen)
   await site.wait(25_000)
   expect(site.harm([]).violations).toEqual(['lost-write: vm0: the replica on b1 lacks a write, and no agent reports that'])
+})
+
+test('the observer does not count a new data generation as a write', () => {
+  const first = { depth: 1, before: undefined }
+  const next = { depth: 2, before: first }
+  expect([lacksDataOf(first, next), lacksDataOf(first, { ...next, isEmpty: true })]).toEqual([true, false])
 })
 
 test.each<[string, readonly string[], boolean]>([

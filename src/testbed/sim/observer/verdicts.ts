@@ -3,7 +3,7 @@ import { memberOf } from '../../../consensus/protocol/membership.ts'
 import { isStillCurrent } from '../../../domain/drbd/volume/saved-verdicts.ts'
 import { hasGap, linkedPeer, type Mesh, type MeshSide, meshSideOn } from '../world/mesh.ts'
 import type { SimNode, World } from '../world/world.ts'
-import { contains } from '../world/writes.ts'
+import { contains, lacksDataOf } from '../world/writes.ts'
 import { allow } from './exceptions.ts'
 import { areTogether } from './history.ts'
 import { violate, violateFor } from './violations.ts'
@@ -46,19 +46,17 @@ export function checkGaps(world: World, mesh: Mesh): void {
     const { suspicion, accused, differing } = node?.storage?.runtime.saved(mesh.name) ?? {}
     return node !== undefined && isWorking(world, node) && (suspicion ?? accused ?? differing) === undefined
   }
-  const lacksWriteOf = (side: MeshSide, other: MeshSide): boolean =>
-    side.head !== other.head && side.claim === other.claim && other.disk === 'UpToDate' && !contains(side.head, other.head)
   const isLacking = (side: MeshSide): boolean =>
     side.disk === 'UpToDate' &&
     mesh.sides.some((other) => other.part === 'replica' && other.head !== side.head) &&
     side.ends.every((end) => linkedPeer(mesh, side, end) !== undefined) &&
     mesh.sides.every(isSilent) &&
-    mesh.sides.some((other) => lacksWriteOf(side, other))
+    mesh.sides.some(({ disk, claim, head }) => disk === 'UpToDate' && claim === side.claim && lacksDataOf(side.head, head))
   const lacking = mesh.sides.find(isLacking)
   if (lacking && mesh.hasWrittenAlone) allow(world, 'divergedReplicas')
   mesh.unreportedSinceMs = lacking && !mesh.hasWrittenAlone ? (mesh.unreportedSinceMs ?? timeline.nowMs) : undefined
   if (!lacking || timeline.nowMs - (mesh.unreportedSinceMs ?? timeline.nowMs) <= MAX_UNREPORTED_GAP_MS) return
-  mesh.unreportedSinceMs = undefined
+  mesh.unreportedSinceMs = Infinity
   const text = `${mesh.name}: the replica on ${nodes[lacking.node]?.name} lacks a write, and no agent reports that`
   violateFor(world, mesh.vm, 'lost-write', text)
 }

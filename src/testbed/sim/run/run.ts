@@ -271,7 +271,7 @@ function notBack(world: World): string | undefined {
   for (const volume of world.volumes) {
     const reason = outOfStep(volume, true)
     if (reason !== undefined) return `${volume.name} is not in sync: ${reason}`
-    if (volume.unreportedSinceMs !== undefined) return `the replicas of ${volume.name} differ`
+    if (Number.isFinite(volume.unreportedSinceMs)) return `the replicas of ${volume.name} differ`
   }
   const degraded = world.volumes.filter(hasFailedDisk).map(({ name }) => name)
   for (const node of world.nodes) if (!areConfirmed(node, degraded)) return `a replica on ${node.name} is not confirmed by its peers`

@@ -124,7 +124,7 @@ const mirrorsOf = (mesh: Mesh, side: MeshSide): readonly MeshSide[] =>
 /** The model has no generation without a write, so this one is a write that nobody has acknowledged. */
 function startGeneration(mesh: Mesh, side: MeshSide): void {
   const { claim, head } = side
-  const written: Write = { depth: 1 + Math.max(head?.depth ?? 0, claim?.depth ?? 0), before: head }
+  const written: Write = { depth: 1 + Math.max(head?.depth ?? 0, claim?.depth ?? 0), before: head, isEmpty: true }
   const next = head === claim ? written : { ...written, before: claim, of: written }
   for (const one of mirrorsOf(mesh, side).filter((mirror) => mirror.claim === claim)) {
     one.head = one.head === head ? written : { ...written, before: one.head, of: written }

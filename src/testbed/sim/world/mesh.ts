@@ -218,7 +218,7 @@ export interface Mesh extends WriteHistory {
   thawedWrite?: Write | undefined
   /** Since when a suspect replica has waited for its repair. */
   suspectSinceMs?: number | undefined
-  /** Since when its replicas have differed without an alarm. */
+  /** Since when its replicas have differed without an alarm. Infinity once the observer has judged that. */
   unreportedSinceMs?: number | undefined
   /** The newest write that existed only on a replica which LINSTOR evicted and replaced. */
   evictedHead?: Write | undefined

@@ -6,6 +6,8 @@ export interface Write {
   readonly before: Write | undefined
   /** The original write, if this replica's earlier history differs from the writer's. */
   readonly of?: Write
+  /** It only begins a data generation. */
+  readonly isEmpty?: true
 }
 
 export interface WriteHistory {
@@ -34,6 +36,12 @@ export function writesIn(history: Write | undefined): ReadonlySet<Write> {
   const writes = new Set<Write>()
   for (let at = history; at !== undefined; at = at.before) writes.add(at.of ?? at)
   return writes
+}
+
+export function lacksDataOf(history: Write | undefined, other: Write | undefined): boolean {
+  if (history === other) return false
+  const own = writesIn(history)
+  return [...writesIn(other)].some((write) => write.isEmpty !== true && !own.has(write))
 }
 
 /** Compares two histories that diverged at a gap. */
