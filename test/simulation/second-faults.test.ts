@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest'
 import { bindPod } from '../../src/testbed/sim/world/api.ts'
 import { acceptAsItIs, copyAnew } from '../../src/testbed/sim/world/mesh-changes.ts'
-import { hasGap, type Mesh, type MeshSide, meshSideOn } from '../../src/testbed/sim/world/mesh.ts'
+import { closeMesh, hasGap, type Mesh, type MeshSide, meshSideOn } from '../../src/testbed/sim/world/mesh.ts'
 import { lacksDataOf } from '../../src/testbed/sim/world/writes.ts'
 import { Site, type SitePlan } from '../bench/site-life/site.ts'
 
@@ -57,6 +57,17 @@ test.each([
   await site.wait(120_000)
   const reported = gaps.map(() => 'lost-write: vm0: the replica on b1 lacks a write, and no agent reports that')
   expect([gapsOf(site), site.suspects, [...new Set(site.harm([]).violations)]]).toEqual([gaps, [], reported])
+})
+
+test.each([
+  ['confirmed if it has just closed the volume', true],
+  ['unconfirmed if it has the volume open', false],
+])('when the node of a VM stops, its last writes are %s', async (_, isClosed) => {
+  const site = await siteWith([{ home: 'a2', replicas: ['a1', 'b1'] }])
+  const mesh = site.world.volumes[0] as Mesh
+  if (isClosed) closeMesh(mesh, 1)
+  site.apply({ kind: 'power-off', target: 'a2' })
+  expect(meshSideOn(mesh, 0)?.ends.some(({ awaitsPeerAck }) => awaitsPeerAck)).toBe(!isClosed)
 })
 
 test('the last writes of a VM stay unconfirmed while it is frozen for another replica', async () => {

@@ -168,6 +168,11 @@ function leaveMesh(mesh: Mesh, side: MeshSide, peer: number): boolean {
 export function rebootMesh(mesh: Mesh, node: number): boolean {
   const side = meshSideOn(mesh, node)
   if (!side) return false
+  // A writer sends its last peer ack when it closes the volume, which can be within this turn.
+  for (const peer of side.isPrimary ? [] : linkedPeers(mesh, side)) {
+    const end = endTo(peer, node)
+    if (end?.silentSinceMs === Infinity) end.awaitsPeerAck = false
+  }
   // DRBD resyncs the last writes of a crashed writer that has a disk.
   if (side.disk === 'Diskless') leaveUnsharedWrite(mesh, side, false)
   closeMesh(mesh, node)
