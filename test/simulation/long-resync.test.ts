@@ -188,7 +188,7 @@ test('a disk that is replaced while its VM is frozen is copied again, because DR
   expect([before, incomplete(), site.suspects, site.harm([]).violations]).toEqual([1, 0, [], []])
 })
 
-test('a new disk gets the pending write of a frozen VM if its node has rebooted since the old disk failed', async () => {
+test('the model omits no write from the copy to a new disk if its node has rebooted since the old disk failed', async () => {
   const site = await siteOf([{ home: 'a2', replicas: ['a1', 'b1', 'b2'] }], { paths: 2, hasReconnectRaces: true })
   for (const to of ['a', 'b1']) site.apply({ kind: 'cut', from: 'b2', to, isOneWay: false, path: STORAGE_PATH })
   await site.wait(3_000)
