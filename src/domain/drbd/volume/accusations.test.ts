@@ -29,6 +29,23 @@ describe('a peer is accused', () => {
     expect([need(failed(rose), { said, previous: failed(healthy) }), need(failed(rose), { said })]).toEqual([undefined, 'marks'])
   })
 
+  test('nor by an Outdated replica, unless that may have received writes that the peer lacks', () => {
+    const afterRise = (now: End, was: End, disk: 'Outdated' | 'UpToDate' = 'Outdated', a2 = WRITER) =>
+      need(withB1({ signals: { peerDiskRose: 1 }, ...now }, { disk: 'Outdated', signals: { last: 2 } }, a2), {
+        said,
+        previous: withB1({ peerDiskState: 'Outdated', ...was }, { disk }),
+      })
+    expect(afterRise({}, {})).toBeUndefined()
+    expect([
+      afterRise({}, {}, 'UpToDate'),
+      afterRise({ outOfSyncKib: 4 }, {}),
+      afterRise({}, { outOfSyncKib: 4 }),
+      afterRise({ losses: 1 }, {}),
+      afterRise({}, AWAY),
+      afterRise({}, {}, 'Outdated', { ...WRITER, signals: { raisedOwnDisk: 2 } }),
+    ]).toEqual(Array.from({ length: 6 }, () => 'marks'))
+  })
+
   test('if DRBD marks a write for it although both are UpToDate', () => {
     expect(need(marked)).toBe('marks')
   })

@@ -224,10 +224,19 @@ function sighting(
   if (isUnmarked || (wasAwaited && isLeftAlone) || (isAccusedByClient && !isAdopted)) return { need: 'full', signal }
   const isCopiedTo = isResynced(connection, reading) && isSyncedFromHere(connection) && markedKib(connection) > 0
   if (reading.isSuspect && isCopiedTo && adopted !== 'full') return { need: 'full', signal }
-  if (rise !== undefined) return { need: 'marks', signal: rise }
+  if (rise !== undefined && (wasAwaited || mayHaveServed(connection, reading))) return { need: 'marks', signal: rise }
   const isMissed =
     !isAdopted && (hasGainedMarks(connection, reading) || isSkipped(resource, connection) || isPassedOver(connection, reading))
   return isMissed ? { need: wasAwaited ? 'full' : 'marks', signal } : undefined
+}
+
+/** An Outdated replica gets no writes. Its marks would show those that it had received before. */
+function mayHaveServed(connection: Connection, reading: RepairReading): boolean {
+  const { resource, previous } = reading
+  const before = previous && connectionTo(previous, connection.peer)
+  if (!previous || before?.connectionState !== 'Connected' || before.losses !== connection.losses) return true
+  const hasRisen = resource.connections.some(({ signals }) => isNew(signals?.raisedOwnDisk, reading))
+  return hasRisen || !hasDisk(previous, 'Outdated') || !hasDisk(resource, 'Outdated') || markedKib(before) + markedKib(connection) > 0
 }
 
 /** A handshake that finds one generation erases the marks, and begins no resync. */

@@ -97,6 +97,16 @@ describe('a replica does not become suspect', () => {
     expect([afterRise(AWAY), afterRise(AWAY, true, 'Inconsistent')]).toEqual(['marks', 'marks'])
   })
 
+  test('by a rise while the other replica stays Outdated, or rises later', () => {
+    const outdated: End = { peerDiskState: 'Outdated' }
+    const afterRise = (a1: End, before = outdated) =>
+      next(undefined, risen({ a1 }), { previous: volumeWith({ a1: before, a2: { ...WRITER, ...AWAY } }, { disk: 'Outdated' }) })
+    const behind: End[] = [outdated, { peerDiskState: 'Inconsistent' }, { signals: { peerDiskRose: 3 } }]
+    expect(behind.map((a1) => afterRise(a1))).toEqual([undefined, undefined, undefined])
+    const mayHaveServed: End[] = [{}, { ...outdated, signals: { peerDiskRose: 1 } }, { ...outdated, losses: 1 }, { ...AWAY, ...outdated }]
+    expect([...mayHaveServed.map((a1) => afterRise(a1)), afterRise(outdated, {})]).toEqual(['marks', 'marks', 'marks', 'marks', 'marks'])
+  })
+
   test('by a rise while its resync target is away, if that reports an incomplete disk', () => {
     const a1: End = { ...AWAY, peerDiskState: 'Inconsistent' }
     const previous = volumeWith({ a1, a2: { ...WRITER, ...AWAY } }, { disk: 'Outdated' })

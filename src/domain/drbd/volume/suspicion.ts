@@ -154,14 +154,15 @@ const isBeingCopied = (resource: Resource): boolean =>
 function arising(reading: RepairReading): Suspicion | undefined {
   const { resource, nowMs } = reading
   const rises = resource.connections.map((one) => (isWriterCandidate(one) ? one.signals?.raisedOwnDisk : undefined))
-  const rise = rises.find((signal) => isNew(signal, reading) && !isOnlyReplica(reading))
+  const rise = rises.find((signal) => isNew(signal, reading) && !isOnlyReplica(reading, signal))
   if (cutShort(reading) !== undefined) return FULL
   const isSuspect = rise !== undefined || accusedOf(reading) !== undefined || isSkipped(reading)
   return isSuspect ? { kind: 'marks', signal: rise ?? lastSignal(reading), sinceMs: nowMs } : undefined
 }
 
 /** A writer needs one UpToDate replica for each write. If no other can have been that one, this replica has missed nothing. */
-function isOnlyReplica({ resource, previous, isTakenOver, reportOf }: RepairReading): boolean {
+function isOnlyReplica(reading: RepairReading, rise: number): boolean {
+  const { resource, previous, isTakenOver, reportOf } = reading
   if (previous === undefined || hasDisk(previous, 'Inconsistent') || previous.resyncs !== resource.resyncs) return false
   return resource.connections.every((now) => {
     const both = [now, connectionTo(previous, now.peer)]
@@ -170,7 +171,16 @@ function isOnlyReplica({ resource, previous, isTakenOver, reportOf }: RepairRead
     // DRBD keeps showing a lost resync target as Inconsistent. Only its own agent knows whether the resync had ended.
     const isInView = isSteady && both.every((one) => one?.connectionState === 'Connected')
     const isIncomplete = both.every((one) => one !== undefined && (hasDisk(one, 'Inconsistent') || hasDisk(one, 'Diskless')))
-    return isDisklessPeer(now) || isAway || (isIncomplete && (isInView || reportOf(now.peer)?.ends[0]?.repair?.isIncomplete === true))
+    // DRBD can outdate both replicas. The other one then rises after this one, or not at all.
+    const rose = now.signals?.peerDiskRose
+    const hasStayedBehind = isNew(rose, reading) ? rose > rise : hasDisk(now, 'Outdated') || hasDisk(now, 'Inconsistent')
+    const wasOutdated = isInView && both[1] !== undefined && hasDisk(both[1], 'Outdated') && hasStayedBehind
+    return (
+      isDisklessPeer(now) ||
+      isAway ||
+      wasOutdated ||
+      (isIncomplete && (isInView || reportOf(now.peer)?.ends[0]?.repair?.isIncomplete === true))
+    )
   })
 }
 
