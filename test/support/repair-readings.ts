@@ -75,6 +75,7 @@ export function repairReading(
     isRemembered: () => true,
     isJustDemoted: false,
     wasLost: () => false,
+    wasWriter: () => false,
     incarnationOf: () => 'first',
     nowMs,
     ...change,

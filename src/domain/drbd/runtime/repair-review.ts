@@ -50,6 +50,7 @@ export function reviewRepair(volume: UpVolume, volumes: Volumes, facts: RepairFa
     reportOf,
     isFenced,
     wasLost,
+    wasWriter: facts.wasWriter,
     isTakenOver,
     incarnationOf,
     nowMs,

@@ -10,7 +10,7 @@ import type { KnownDrbd } from '../adapter/drbdsetup.ts'
 import { type FreezeJudgement, isFreezing, judgeFreezeMode } from '../volume/freeze-mode.ts'
 import { frozenWriter } from '../volume/frozen-writers.ts'
 import { nextHeldWrite } from '../volume/hanging-writes.ts'
-import { isSameMemory, remember } from '../volume/memory.ts'
+import { isSameMemory, remember, wasConnected } from '../volume/memory.ts'
 import { type Connection, isAllConnected, isDiskless, isSameData, resyncTargets } from '../model.ts'
 import { keepStatements, steadyAfter } from '../volume/freeze-statements.ts'
 import { nextMigrationTarget, type OtherPrimary } from '../volume/migration-target.ts'
@@ -146,6 +146,8 @@ export class VolumeReview {
       reportOf,
       isFenced: (peer) => !isUnfenced(peer),
       wasLost: (peer) => before.get(peer)?.lostAtMs !== undefined,
+      wasWriter: (peer) =>
+        wasConnected(before, peer) && before.get(peer)?.isClient === true && before.get(peer)?.primaryInEpoch !== undefined,
       isApprovedOver: (peer) =>
         now !== undefined && saved.approval?.fences.has(peer) === true && approvedBy(saved.approval, now) !== undefined,
       isTakenOver: (peer) => now !== undefined && isSettled(verdict, now, peer),

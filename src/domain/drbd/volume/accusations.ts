@@ -66,6 +66,8 @@ export interface AccusationReading extends RepairReading {
   readonly isJustDemoted: boolean
   /** The peer was away at the previous reading, which may be that of an earlier process. */
   readonly wasLost: (peer: string) => boolean
+  /** The peer was a connected diskless Primary at that reading, in the same boot. */
+  readonly wasWriter: (peer: string) => boolean
   /** The peer has, or may still have, a replica of the volume. */
   readonly isRemembered: (peer: string) => boolean
   /** Identifies the state directory of a member. */

@@ -49,6 +49,14 @@ describe('marks may be unsaved', () => {
     expect(nextUnsavedMarks({}, reading, undefined)).toEqual({ unsavedMarks: new Set(['b1', 'b2']), isOnlySource: undefined })
   })
 
+  test('if the writer was lost while the agent was down', () => {
+    const atStart = (hadWriter: boolean) => {
+      const change = { previous: undefined, isTakenOver: () => true, wasWriter: (peer: string) => hadWriter && peer === 'a2' }
+      return nextUnsavedMarks({}, repairReading('a1', volumeWith({ b1: AWAY, a2: LOST_WRITER }), change), undefined).unsavedMarks
+    }
+    expect([atStart(true), atStart(false)]).toEqual([B1, undefined])
+  })
+
   test('until the replica or a writer is back', () => {
     const after = (b1: End, a2: End) =>
       nextUnsavedMarks({ unsavedMarks: B1 }, repairReading('a1', volumeWith({ b1, a2 })), undefined).unsavedMarks

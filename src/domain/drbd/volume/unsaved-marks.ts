@@ -35,7 +35,7 @@ const NONE = { unsavedMarks: undefined, isOnlySource: undefined } as const
 
 export function nextUnsavedMarks(
   before: UnsavedMarks,
-  { resource, previous, isTakenOver }: AccusationReading,
+  { resource, previous, isTakenOver, wasWriter }: AccusationReading,
   shown: ShownResource | undefined,
 ): Omit<UnsavedMarks, 'lostMarks'> {
   const isAway = (peer: string): boolean => !isConnectedTo(resource, peer)
@@ -45,8 +45,10 @@ export function nextUnsavedMarks(
     return { unsavedMarks, isOnlySource: unsavedMarks && isOnlySource ? true : undefined }
   }
   if (before.unsavedMarks) return record(before.unsavedMarks, before.isOnlySource === true)
-  if (!previous?.connections.some((one) => isWriterWithoutDisk(one) && isAway(one.peer))) return NONE
-  const replicas = previous.connections.filter((one) => !isDisklessPeer(one) && !hasDisk(one, 'Diskless'))
+  const hadWriter = (one: Connection): boolean => (previous ? isWriterWithoutDisk(one) : wasWriter(one.peer))
+  const { connections } = previous ?? resource
+  if (!connections.some((one) => hadWriter(one) && isAway(one.peer))) return NONE
+  const replicas = connections.filter((one) => !isDisklessPeer(one) && !hasDisk(one, 'Diskless'))
   const others = replicas.filter((one) => !isIncompletePeer(one))
   const isTargetLost = replicas.some((one) => isIncompletePeer(one) && isAway(one.peer))
   const isFenced = ({ peer, connectionState }: Connection): boolean => connectionState !== 'Connected' && isTakenOver(peer)
