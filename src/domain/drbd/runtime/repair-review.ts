@@ -61,6 +61,7 @@ export function reviewRepair(volume: UpVolume, volumes: Volumes, facts: RepairFa
     isChosenOver: (peer: string) =>
       overruled.includes(peer) || (known?.get(peer)?.isChosen === true && endTo(reportOf(peer), self)?.repair?.isChosen !== true),
     isRemembered: (peer: string) => saved.memory?.has(peer) === true,
+    hasOldFormat: facts.hasOldFormat === true,
     hasResyncLimit: facts.hasResyncLimit === true,
     isJustDemoted: nowMs - volume.demotedAtMs < SUSPICION_SETTLE_MS,
   }

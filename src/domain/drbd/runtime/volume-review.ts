@@ -153,13 +153,14 @@ export class VolumeReview {
       isTakenOver: (peer) => now !== undefined && isSettled(verdict, now, peer),
       incarnationOf: (peer) => now && memberOf(now, peer as NodeId)?.incarnation,
       mayReconnect: (peer) => [this.#self, peer].every(isVoter) && this.mayRepair() && !state.brakes.isDryRun && !mayMigrate(),
+      hasOldFormat: this.hasOldFormat(),
       hasResyncLimit: snapshot.hasResyncLimit === true,
       ownPriority: () => this.#options.priorities?.priorityOf(name) ?? 0,
       nowMs,
     })
     if (now) this.#admit(volume, now)
     // Older formats cannot say that a disk is not ready.
-    if (now === undefined || formatOf(now) < FORMAT_WITH_DISK_FLAGS) return
+    if (now === undefined || this.hasOldFormat()) return
     const lastReportAtMs = (peer: string): number =>
       peers.last.get(peer as NodeId)?.receivedAtMs ?? (memberOf(now, peer as NodeId) ? Infinity : -Infinity)
     volume.unready = unreadyReplicas(resource, volume.saved, reportOf, lastReportAtMs, volumes.firstReadAtMs, nowMs)
@@ -243,6 +244,11 @@ export class VolumeReview {
       isFenced: (peer) => member(peer)?.standing === 'fenced',
       usermodeHelper: this.#options.volumes.usermodeHelper,
     }))
+  }
+
+  hasOldFormat(): boolean {
+    const membership = this.#membership()
+    return membership !== undefined && formatOf(membership) < FORMAT_WITH_DISK_FLAGS
   }
 
   isCurrent(volume: UpVolume, membership: Membership): boolean {

@@ -319,3 +319,23 @@ describe('the target of a resync that no reading showed', () => {
     expect([...thirds.flatMap((b2) => targetsOf(1, b2)), ...['b1', 'b2'].flatMap((peer) => targetsOf(1, {}, false, peer))]).toEqual([])
   })
 })
+
+describe('an accusation that the format cannot carry', () => {
+  const target: End = { replicationState: 'SyncSource', peerDiskState: 'Inconsistent', outOfSyncKib: 4 }
+  const after = (was: End, now: End, hasOldFormat = true) =>
+    need(
+      withB1(now),
+      { previous: withB1(was), said: { b1: { repair: undefined } }, nowMs: 1, hasOldFormat },
+      { accused: accusedInFull(undefined, ['b1'], 0) },
+    )
+
+  test('outlasts the resync that follows a handshake', () => {
+    const kept = [after(AWAY, target), after(target, target), after(target, { resyncs: 1 }), after({}, { ...target, losses: 1 })]
+    expect(kept).toEqual(['full', 'full', 'full', 'full'])
+    expect([after({ peerDiskState: 'Outdated' }, target), after(AWAY, target, false)]).toEqual(['full', undefined])
+  })
+
+  test('ends when an operator starts a copy', () => {
+    expect([after({}, {}), after({}, target), after({}, { resyncs: 1 })]).toEqual(['full', undefined, undefined])
+  })
+})

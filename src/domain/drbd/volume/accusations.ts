@@ -70,6 +70,8 @@ export interface AccusationReading extends RepairReading {
   readonly wasWriter: (peer: string) => boolean
   /** The peer has, or may still have, a replica of the volume. */
   readonly isRemembered: (peer: string) => boolean
+  /** The cluster's format cannot carry an accusation. */
+  readonly hasOldFormat?: boolean
   /** Identifies the state directory of a member. */
   readonly incarnationOf: (peer: string) => string | undefined
 }
@@ -340,15 +342,24 @@ function isPassedOver(connection: Connection, { resource, previous }: RepairRead
   return markedKib(connection) > 0 && !isIncompletePeer(connection) && (skips(resource) || skips(previous))
 }
 
-function isHandedOver({ need, atMs, isChosen }: Accusation, connection: Connection, reading: RepairReading): boolean {
+function isHandedOver({ need, atMs, isChosen }: Accusation, connection: Connection, reading: AccusationReading): boolean {
   const report = reading.reportOf(connection.peer)
   const [end] = report?.ends ?? []
   if (report === undefined || end === undefined) return false
   if (endTo(report, reading.self)?.repair?.isChosen === true && !isChosen) return true
   if (end.repair)
     return report.receivedAtMs > atMs && end.repair.suspicion !== undefined && (need === 'marks' || end.repair.suspicion !== 'marks')
+  // No agent has heard of it, so only an operator orders a copy. A diskless node cannot tell that from an ordinary resync.
+  if (need === 'full' && reading.hasOldFormat === true && !isDiskless(reading.resource)) return isCopyOrdered(connection, reading)
   // An agent of 0.3.0 keeps no suspicion, but orders a full copy as long as it is accused.
   return (need === 'marks' && markedKib(connection) === 0) || (reading.nowMs > atMs && isResynced(connection, reading))
+}
+
+/** DRBD begins its own resyncs at a handshake, or when an Outdated replica reaches the writer. */
+function isCopyOrdered(connection: Connection, reading: RepairReading): boolean {
+  const before = reading.previous && connectionTo(reading.previous, connection.peer)
+  const wasAtRest = before !== undefined && isConnectedUpToDate(before) && before.losses === connection.losses
+  return wasAtRest && isResynced(connection, reading)
 }
 
 /** The peers whose replica any agent suspects, and what it needs. */

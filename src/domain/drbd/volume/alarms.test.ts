@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { AWAY, volumeWith, WRITER } from '../../../../test/support/repair-readings.ts'
 import { quietView } from '../../../../test/support/survivor-views.ts'
+import { accusedInFull } from './accusations.ts'
 import { alarmsOf } from './alarms.ts'
 import type { Connection, PeerVolume, Resource } from '../model.ts'
 import { repairAdvice } from './suspicion.ts'
@@ -52,4 +53,12 @@ test('a suspect replica calls an operator only if every other replica is suspect
   }
   expect(textWith('b2')).toContain(repairAdvice('this node'))
   expect(textWith('a1', 'b2')).toContain('an operator must choose')
+})
+
+test('an accusation that the format cannot carry names the command that allows the repair', () => {
+  const volume = { resource: volumeWith({ b1: {} }), saved: { accused: accusedInFull(undefined, ['b1'], 0) } }
+  const textWith = (hasOldFormat: boolean) =>
+    alarmsOf(volume, { living: new Set(), self: 'a1', mayRepair: true, hasOldFormat, nowMs: 0 })[0]?.text
+  expect(textWith(true)).toContain('roomfence raise-format')
+  expect(textWith(false)).toContain(repairAdvice('b1'))
 })

@@ -24,6 +24,8 @@ export interface AlarmFacts {
   readonly self: string
   /** Agents may order copies. */
   readonly mayRepair: boolean
+  /** The cluster's format cannot carry an accusation. */
+  readonly hasOldFormat?: boolean
   readonly nowMs: number
 }
 
@@ -44,7 +46,11 @@ export function alarmsOf({ resource, saved, suspects, unready, stalls, refusals 
   const isWriter = resource.role === 'Primary'
   const alarms: Alarm[] = []
   const raise = (kind: Alarm['kind'], peer: string, text: string): void => void alarms.push({ kind, resource: name, peer, text })
-  const advice = (node: string): string => (facts.mayRepair ? repairAdvice(node) : `repairs are turned off or suspended (${RUNBOOK})`)
+  const advice = (node: string): string => {
+    if (facts.hasOldFormat === true)
+      return 'its repair needs a newer format, so finish the upgrade and run roomfence raise-format (docs/upgrade.md#from-010)'
+    return facts.mayRepair ? repairAdvice(node) : `repairs are turned off or suspended (${RUNBOOK})`
+  }
   const accused = new Set(saved.accused?.keys())
   for (const connection of resource.connections) {
     const { peer, connectionState } = connection
