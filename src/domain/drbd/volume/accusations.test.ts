@@ -46,6 +46,14 @@ describe('a peer is accused', () => {
     ]).toEqual(Array.from({ length: 6 }, () => 'marks'))
   })
 
+  test('but by an Outdated replica beside a third one that may have served the writer', () => {
+    const withThird = (b1: End) => volumeWith({ b1, b2: {}, a2: WRITER }, { disk: 'Outdated', signals: { last: b1.signals ? 1 : 0 } })
+    const change = { said, previous: withThird({ peerDiskState: 'Outdated' }) }
+    const needIf = (isTakenOver: boolean) =>
+      need(withThird({ signals: { peerDiskRose: 1 } }), { ...change, isTakenOver: () => isTakenOver })
+    expect([needIf(false), needIf(true)]).toEqual(['marks', undefined])
+  })
+
   test('if DRBD marks a write for it although both are UpToDate', () => {
     expect(need(marked)).toBe('marks')
   })
@@ -337,5 +345,6 @@ describe('an accusation that the format cannot carry', () => {
 
   test('ends when an operator starts a copy', () => {
     expect([after({}, {}), after({}, target), after({}, { resyncs: 1 })]).toEqual(['full', undefined, undefined])
+    expect(after({}, { replicationState: 'StartingSyncS', peerDiskState: 'Consistent' })).toBeUndefined()
   })
 })

@@ -25,6 +25,7 @@ import {
   isConnectedUpToDate,
   isDiskless,
   isDisklessPeer,
+  isIn,
   isIncompletePeer,
   isSkippedPeer,
   isUndecidedPeer,
@@ -234,13 +235,17 @@ function sighting(
   return isMissed ? { need: wasAwaited ? 'full' : 'marks', signal } : undefined
 }
 
-/** An Outdated replica gets no writes. Its marks would show those that it had received before. */
+/** Whether any replica but the peer's may have received writes. An Outdated one gets none, and its marks would show earlier ones. */
 function mayHaveServed(connection: Connection, reading: RepairReading): boolean {
-  const { resource, previous } = reading
+  const { resource, previous, isTakenOver } = reading
   const before = previous && connectionTo(previous, connection.peer)
   if (!previous || before?.connectionState !== 'Connected' || before.losses !== connection.losses) return true
   const hasRisen = resource.connections.some(({ signals }) => isNew(signals?.raisedOwnDisk, reading))
-  return hasRisen || !hasDisk(previous, 'Outdated') || !hasDisk(resource, 'Outdated') || markedKib(before) + markedKib(connection) > 0
+  const isOutdated = [previous, resource].every(({ volumes }) => volumes.every(({ diskState }) => diskState === 'Outdated'))
+  const hasThird = resource.connections.some(
+    (one) => one !== connection && !isDisklessPeer(one) && !hasDisk(one, 'Diskless') && !isTakenOver(one.peer),
+  )
+  return hasRisen || !isOutdated || hasThird || markedKib(before) + markedKib(connection) > 0
 }
 
 /** A handshake that finds one generation erases the marks, and begins no resync. */
@@ -355,11 +360,11 @@ function isHandedOver({ need, atMs, isChosen }: Accusation, connection: Connecti
   return (need === 'marks' && markedKib(connection) === 0) || (reading.nowMs > atMs && isResynced(connection, reading))
 }
 
-/** DRBD begins its own resyncs at a handshake, or when an Outdated replica reaches the writer. */
+/** Most of DRBD's own resyncs begin at a handshake, or to an Outdated replica. The one after the loss of a writer looks like a copy. */
 function isCopyOrdered(connection: Connection, reading: RepairReading): boolean {
   const before = reading.previous && connectionTo(reading.previous, connection.peer)
   const wasAtRest = before !== undefined && isConnectedUpToDate(before) && before.losses === connection.losses
-  return wasAtRest && isResynced(connection, reading)
+  return isIn(connection, 'StartingSyncS') || (wasAtRest && isResynced(connection, reading))
 }
 
 /** The peers whose replica any agent suspects, and what it needs. */

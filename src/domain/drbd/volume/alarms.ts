@@ -48,7 +48,7 @@ export function alarmsOf({ resource, saved, suspects, unready, stalls, refusals 
   const raise = (kind: Alarm['kind'], peer: string, text: string): void => void alarms.push({ kind, resource: name, peer, text })
   const advice = (node: string): string => {
     if (facts.hasOldFormat === true)
-      return 'its repair needs a newer format, so finish the upgrade and run roomfence raise-format (docs/upgrade.md#from-010)'
+      return `keep the volume unused on ${node}. Its repair needs a newer format, so finish the upgrade and run roomfence raise-format (docs/upgrade.md#from-010)`
     return facts.mayRepair ? repairAdvice(node) : `repairs are turned off or suspended (${RUNBOOK})`
   }
   const accused = new Set(saved.accused?.keys())

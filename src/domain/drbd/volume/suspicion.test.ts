@@ -104,7 +104,9 @@ describe('a replica does not become suspect', () => {
     const behind: End[] = [outdated, { peerDiskState: 'Inconsistent' }, { signals: { peerDiskRose: 3 } }]
     expect(behind.map((a1) => afterRise(a1))).toEqual([undefined, undefined, undefined])
     const mayHaveServed: End[] = [{}, { ...outdated, signals: { peerDiskRose: 1 } }, { ...outdated, losses: 1 }, { ...AWAY, ...outdated }]
-    expect([...mayHaveServed.map((a1) => afterRise(a1)), afterRise(outdated, {})]).toEqual(['marks', 'marks', 'marks', 'marks', 'marks'])
+    expect(mayHaveServed.map((a1) => afterRise(a1))).toEqual(['marks', 'marks', 'marks', 'marks'])
+    const marked = { ...outdated, outOfSyncKib: 4 }
+    expect([afterRise(outdated, {}), afterRise(marked), afterRise(outdated, marked)]).toEqual(['marks', 'marks', 'marks'])
   })
 
   test('by a rise while its resync target is away, if that reports an incomplete disk', () => {

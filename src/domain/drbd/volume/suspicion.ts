@@ -171,10 +171,7 @@ function isOnlyReplica(reading: RepairReading, rise: number): boolean {
     // DRBD keeps showing a lost resync target as Inconsistent. Only its own agent knows whether the resync had ended.
     const isInView = isSteady && both.every((one) => one?.connectionState === 'Connected')
     const isIncomplete = both.every((one) => one !== undefined && (hasDisk(one, 'Inconsistent') || hasDisk(one, 'Diskless')))
-    // DRBD can outdate both replicas. The other one then rises after this one, or not at all.
-    const rose = now.signals?.peerDiskRose
-    const hasStayedBehind = isNew(rose, reading) ? rose > rise : hasDisk(now, 'Outdated') || hasDisk(now, 'Inconsistent')
-    const wasOutdated = isInView && both[1] !== undefined && hasDisk(both[1], 'Outdated') && hasStayedBehind
+    const wasOutdated = isInView && hasStayedBehind(now, rise, reading)
     return (
       isDisklessPeer(now) ||
       isAway ||
@@ -182,6 +179,14 @@ function isOnlyReplica(reading: RepairReading, rise: number): boolean {
       (isIncomplete && (isInView || reportOf(now.peer)?.ends[0]?.repair?.isIncomplete === true))
     )
   })
+}
+
+/** DRBD can outdate both replicas. The other one then rises after this one, or not at all. Marks would show writes from before. */
+function hasStayedBehind(now: Connection, rise: number, reading: RepairReading): boolean {
+  const before = reading.previous && connectionTo(reading.previous, now.peer)
+  if (before === undefined || !isKnownBehind(before) || !hasDisk(before, 'Outdated') || markedKib(before) + markedKib(now) > 0) return false
+  const rose = now.signals?.peerDiskRose
+  return isNew(rose, reading) ? rose > rise : isKnownBehind(now)
 }
 
 /** The connection may be down again, so the peer's role is not checked. */
