@@ -1,5 +1,5 @@
 /** Applies the rules for suspect replicas to one reading of a volume. Adapter shell. */
-import { type Connection, isConnectedTo, isSameData, isDisklessPeer } from '../model.ts'
+import { type Connection, hasDisk, isConnectedTo, isSameData, isDisklessPeer } from '../model.ts'
 import { isCurrentReplica } from '../../../consensus/wire/storage-report.ts'
 import { SUSPICION_SETTLE_MS } from '../times.ts'
 import { type AccusationReading, accusedInFull, nextAccusations, nextKeepers, suspectPeers, unseenTargets } from '../volume/accusations.ts'
@@ -28,7 +28,7 @@ export type RepairFacts = Omit<
 }
 
 export function reviewRepair(volume: UpVolume, volumes: Volumes, facts: RepairFacts): void {
-  const { resource, previous, lastWriting, saved } = volume
+  const { resource, previous, lastWriting, lastUpToDate, saved } = volume
   const { self, reportOf, isFenced, wasLost, isTakenOver, incarnationOf, nowMs } = facts
   // An operator may choose this replica before its agent hears of an accusation. The choice stands, so the other replicas need a full copy.
   const isOverruled = (peer: string): boolean => facts.isApprovedOver(peer) && accusationIn(endTo(reportOf(peer), self)) !== undefined
@@ -56,6 +56,7 @@ export function reviewRepair(volume: UpVolume, volumes: Volumes, facts: RepairFa
     nowMs,
     resource,
     previous,
+    lastUpToDate,
     isSuspect: saved.suspicion !== undefined,
     // If an operator has chosen both, both become suspect, and the next choice counts.
     isChosenOver: (peer: string) =>
@@ -107,6 +108,7 @@ export function reviewRepair(volume: UpVolume, volumes: Volumes, facts: RepairFa
   if (suspicion) volume.suspectAtMs = nowMs
   const priority = suspects.size === 0 ? undefined : writerPriority(volume, facts)
   if (priority !== volume.priority) volumes.outdate(Object.assign(volume, { priority }))
+  if (hasDisk(resource, 'UpToDate')) volume.lastUpToDate = resource
   if (resource.role !== 'Primary') volume.lastWriting = undefined
   else if (isWriting(resource)) volume.lastWriting = resource
 }

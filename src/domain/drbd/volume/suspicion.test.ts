@@ -21,6 +21,17 @@ describe('a replica becomes suspect', () => {
     expect([next(undefined, risen()), next(undefined, risen(), { previous: risen() })]).toEqual(['marks', undefined])
   })
 
+  test('if DRBD outdated and raised its disk while a diskless writer stayed connected', () => {
+    const previous = volumeWith({ a1: AWAY, a2: WRITER }, { disk: 'Outdated', signals: { disturbed: 1, last: 1 } })
+    const after = (own: Parameters<typeof volumeWith>[1], a2 = WRITER, lastUpToDate: Resource | null = healthy) =>
+      next(undefined, volumeWith({ a1: {}, a2 }, { signals: previous.signals, ...own }), {
+        previous,
+        lastUpToDate: lastUpToDate ?? undefined,
+      })
+    expect([after({}), after({ signals: { disturbed: 2, last: 2 } })]).toEqual(['marks', 'full'])
+    expect([after({ resyncs: 1 }), after({}, { ...WRITER, losses: 1 }), after({}, WRITER, null)]).toEqual([undefined, undefined, undefined])
+  })
+
   test('in full if a connection changed after the rise, before the agent read it', () => {
     expect(next(undefined, { ...risen(), signals: { disturbed: 3, last: 3 } })).toBe('full')
   })

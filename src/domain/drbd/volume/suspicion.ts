@@ -11,6 +11,7 @@
  *   state          event                                                                 next state
  *   none           its disk rose to UpToDate as a diskless Primary connected,            marks
  *                  and another replica could serve that Primary
+ *   none           DRBD outdated and raised its disk while a diskless Primary stayed     marks
  *   none           it is Outdated and reaches the writer, and no resync begins          marks
  *   none           it returns from a fence with unshared writes (accusations.ts)         full
  *   any            DRBD erased the marks of its unfinished resync (erased-marks.ts)      full
@@ -65,6 +66,8 @@ export interface RepairReading {
   readonly resource: Resource
   /** The reading of the previous review. Undefined in the first review of a process, and after the volume has vanished. */
   readonly previous: Resource | undefined
+  /** The last reading of this process in which the local disk was UpToDate. */
+  readonly lastUpToDate?: Resource | undefined
   readonly self: string
   readonly reportOf: (peer: string) => PeerReport | undefined
   readonly isFenced: (peer: string) => boolean
@@ -156,8 +159,20 @@ function arising(reading: RepairReading): Suspicion | undefined {
   const rises = resource.connections.map((one) => (isWriterCandidate(one) ? one.signals?.raisedOwnDisk : undefined))
   const rise = rises.find((signal) => isNew(signal, reading) && !isOnlyReplica(reading, signal))
   if (cutShort(reading) !== undefined) return FULL
+  // A handshake that raises the disk also erases the marks, so it counts as a disturbance.
+  if (hasRisenBesideWriter(reading)) return { kind: 'marks', signal: reading.previous?.signals?.last ?? 0, sinceMs: nowMs }
   const isSuspect = rise !== undefined || accusedOf(reading) !== undefined || isSkipped(reading)
   return isSuspect ? { kind: 'marks', signal: rise ?? lastSignal(reading), sinceMs: nowMs } : undefined
+}
+
+/** DRBD can outdate both replicas. The writer then resumes on the one that reconnects to it, and the other rises later without a resync. */
+function hasRisenBesideWriter({ resource, previous, lastUpToDate }: RepairReading): boolean {
+  if (!previous || !lastUpToDate || !hasDisk(previous, 'Outdated') || !hasDisk(resource, 'UpToDate')) return false
+  const hasStayed = (writer: Connection): boolean => {
+    const now = connectionTo(resource, writer.peer)
+    return now?.connectionState === 'Connected' && now.losses === writer.losses
+  }
+  return resource.resyncs === lastUpToDate.resyncs && lastUpToDate.connections.filter(isWriterWithoutDisk).some(hasStayed)
 }
 
 /** A writer needs one UpToDate replica for each write. If no other can have been that one, this replica has missed nothing. */
