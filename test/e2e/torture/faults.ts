@@ -5,7 +5,7 @@ import { stretched } from '../../support/timing.ts'
 import { type NodeName, type Volume, volumeNamed } from './layout.ts'
 import { isComplete, migrate } from './operator.ts'
 import { readDrbd } from './recovery.ts'
-import type { Fault, Link } from './schedule.ts'
+import { agentDownMs, type Fault, type Link, WITHOUT_AGENT_MS } from './schedule.ts'
 import type { Site } from './site.ts'
 
 export class Faults {
@@ -38,6 +38,11 @@ export class Faults {
         if (node.agentPid() === undefined) return false
         await node.endAgent(fault.kind === 'agent-crash' ? 'SIGKILL' : 'SIGTERM', stretched(fault.forMs))
         return this.#wait(fault.forMs).then(() => true)
+      }
+      case 'flap-without-agent': {
+        const flap = this.#wait(WITHOUT_AGENT_MS).then(async () => this.cause({ kind: 'flap', link: fault.link, outages: fault.outages }))
+        const [wasRunning] = await Promise.all([this.cause({ kind: 'agent-restart', node: fault.node, forMs: agentDownMs(fault) }), flap])
+        return wasRunning
       }
       case 'snapshot':
         return onEach(fault.volumes, async (name) => linstor.snapshot(volumeNamed(name), stretched(fault.forMs)))

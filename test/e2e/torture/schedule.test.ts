@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { volumeNamed } from './layout.ts'
-import { describeFault, FAULT_KINDS, planRound, type PlannedFault } from './schedule.ts'
+import { describeFault, planRound, type PlannedFault, USUAL_FAULTS } from './schedule.ts'
 
 const rounds = Array.from({ length: 40 }, (_, index) => planRound(1, index + 1))
 const faults = rounds.flat().map(({ fault }) => fault)
@@ -11,9 +11,11 @@ test('a round depends on its seed and its number', () => {
   expect(rounds[3]).not.toEqual(rounds[1])
 })
 
-test('every kind of fault occurs, unless only some are chosen', () => {
-  expect(new Set(faults.map(({ kind }) => kind))).toEqual(new Set(FAULT_KINDS))
-  for (const round of [1, 2]) expect(new Set(planRound(1, round, ['reboot']).map(({ fault }) => fault.kind))).toEqual(new Set(['reboot']))
+test('every usual kind of fault occurs, unless only some are chosen', () => {
+  expect(new Set(faults.map(({ kind }) => kind))).toEqual(new Set(USUAL_FAULTS))
+  for (const round of [1, 2])
+    for (const kind of ['reboot', 'flap-without-agent'] as const)
+      expect(new Set(planRound(1, round, [kind]).map(({ fault }) => fault.kind))).toEqual(new Set([kind]))
 })
 
 test('cuts last from 1 to 60 s, and the outages of a flap do not touch', () => {

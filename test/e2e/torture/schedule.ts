@@ -18,6 +18,7 @@ export type Fault =
   | { readonly kind: 'short-cut' | 'long-cut' | 'flap'; readonly link: Link; readonly outages: readonly Outage[] }
   | { readonly kind: 'node-power' | 'room-power' | 'reboot'; readonly nodes: readonly NodeName[]; readonly forMs: number }
   | { readonly kind: 'agent-restart' | 'agent-crash'; readonly node: NodeName; readonly forMs: number }
+  | { readonly kind: 'flap-without-agent'; readonly node: NodeName; readonly link: Link; readonly outages: readonly Outage[] }
   | { readonly kind: 'snapshot'; readonly volumes: readonly string[]; readonly forMs: number }
   | { readonly kind: 'adjust'; readonly node: NodeName }
   | { readonly kind: 'new-disk'; readonly node: NodeName; readonly volumes: readonly string[] }
@@ -43,8 +44,11 @@ const WEIGHTS: Readonly<Record<FaultKind, number>> = {
   adjust: 1,
   'new-disk': 2,
   migration: 2,
+  'flap-without-agent': 1,
 }
 export const FAULT_KINDS = Object.keys(WEIGHTS) as readonly FaultKind[]
+/** The other kind takes half a minute, and overlaps no fault. */
+export const USUAL_FAULTS = FAULT_KINDS.filter((kind) => kind !== 'flap-without-agent')
 
 /** These end in a fence, and a fenced replica is safe from most other faults. So every other round has none of them. */
 export const FENCING: ReadonlySet<FaultKind> = new Set(['long-cut', 'node-power', 'room-power', 'reboot'])
@@ -103,6 +107,8 @@ function drawFault(random: Random, kind: FaultKind): Fault {
     case 'agent-restart':
     case 'agent-crash':
       return { kind, node, forMs: spread(random, 500, 8_000) }
+    case 'flap-without-agent':
+      return { kind, node, link: { from: ROOMS[0], to: [ROOMS[1]], isStorage: false }, outages: drawFlap(random) }
     case 'snapshot':
       return { kind, volumes: some(random, names, 3), forMs: random.integer(500, 3_000) }
     case 'adjust':
@@ -117,15 +123,22 @@ function drawFault(random: Random, kind: FaultKind): Fault {
   }
 }
 
+/** From the agent's exit to the first cut, and from the last one to its start. */
+export const WITHOUT_AGENT_MS = 4_000
+const RECOVERY_MS = 10_000
+
+export const agentDownMs = ({ outages }: { readonly outages: readonly Outage[] }): number =>
+  Math.max(...outages.map(({ afterMs, forMs }) => afterMs + forMs)) + 2 * WITHOUT_AGENT_MS
+
 /** A round does not depend on earlier ones, so it can be repeated alone. */
-export function planRound(seed: number, round: number, kinds: readonly FaultKind[] = FAULT_KINDS): readonly PlannedFault[] {
+export function planRound(seed: number, round: number, kinds: readonly FaultKind[] = USUAL_FAULTS): readonly PlannedFault[] {
   const random = randomFrom(seed * 10_000 + round)
   const mild = kinds.filter((kind) => !FENCING.has(kind))
   const urn = (round % 2 === 1 && mild.length > 0 ? mild : kinds).flatMap((kind) => Array.from({ length: WEIGHTS[kind] }, () => kind))
   let atMs = 0
   return Array.from({ length: FAULTS_A_ROUND }, () => {
     const planned = { atMs, fault: drawFault(random, random.pick(urn)) }
-    atMs += spread(random, 1_000, 20_000)
+    atMs += planned.fault.kind === 'flap-without-agent' ? agentDownMs(planned.fault) + RECOVERY_MS : spread(random, 1_000, 20_000)
     return planned
   })
 }

@@ -10,7 +10,7 @@ import { createEndings } from '../../../src/testbed/demo/run/endings.ts'
 import { keepEvidence, timeOfDay } from './evidence.ts'
 import { buildGuestImage, type GuestImage, layGuestNetwork, missingForGuests } from './guests.ts'
 import { causeFaults, countCosts, type Plan, runRounds, summaryOf, type Tally } from './rounds.ts'
-import { FAULT_KINDS, type FaultKind, FENCING, planRound } from './schedule.ts'
+import { FAULT_KINDS, type FaultKind, FENCING, planRound, USUAL_FAULTS } from './schedule.ts'
 import { type Site, startTortureSite } from './site.ts'
 import { changeVersions, VERSION_ROUNDS } from './versions.ts'
 
@@ -25,7 +25,7 @@ const options = createProgram('test:torture')
   .option('--seed <number>', 'selects the faults', wholeNumber(0, 100_000), 1)
   .option('--minutes <number>', 'no round starts after this time', aNumber(0, 1440), 10)
   .option('--first-round <number>', 'start at this round, to repeat a failure', wholeNumber(1, 9_999), 1)
-  .addOption(new Option('--faults <kinds...>', 'only these kinds').choices(FAULT_KINDS).default(FAULT_KINDS, 'all'))
+  .addOption(new Option('--faults <kinds...>', 'only these kinds').choices(FAULT_KINDS).default(USUAL_FAULTS, 'all but flap-without-agent'))
   .option('--idle-volumes <number>', 'add volumes with a diskless Primary and no VM', wholeNumber(0, 400), 0)
   .option('--agents <checkout>', 'run the agents of another checkout', THIS_CHECKOUT)
   .addOption(
