@@ -68,6 +68,8 @@ export const MAX_SECOND_THAW_MS = 500
 export const HOLD_SETTLE_MS = 2_000
 /** How long two connected replicas keep their writer out. More than a short cut and a report; a writer without an agent stays frozen this long. */
 export const MAX_WRITER_WAIT_MS = 10_000
+/** An agent whose last report is this much older than the loss of its replica was down before the cut. More than `REPORT_EVERY_MS` plus the recommended ping times. */
+export const SILENT_BEFORE_LOSS_MS = 5_000
 /** The longest hold. More than the outage of all switches that a site outlasts; the replicas stay apart for this long if the writer is gone. */
 export const MAX_HOLD_MS = 240_000
 

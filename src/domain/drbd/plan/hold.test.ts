@@ -5,9 +5,9 @@ import { AWAY, type End, volumeWith, WRITER } from '../../../../test/support/rep
 import { storageEntry } from '../../../../test/support/storage-entry.ts'
 import { remembered } from '../../../../test/support/survivor-views.ts'
 import type { StorageEntry } from '../../../consensus/wire/storage-report.ts'
-import { HOLD_SETTLE_MS, MAX_HOLD_MS, MAX_WRITER_WAIT_MS } from '../times.ts'
+import { HOLD_SETTLE_MS, MAX_HOLD_MS, MAX_WRITER_WAIT_MS, SILENT_BEFORE_LOSS_MS } from '../times.ts'
 import { NEW_VOLUME } from '../volume/saved-volume.ts'
-import { heldPeers, type HoldFacts, planHold, unreadyReplicas, waitingWriters } from './hold.ts'
+import { heldPeers, type HoldFacts, planHold, unattendedReplicas, unreadyReplicas, waitingWriters } from './hold.ts'
 
 const cutOff = (own: Parameters<typeof volumeWith>[1] = {}, ends: Readonly<Record<string, End>> = {}) =>
   volumeWith({ a1: AWAY, a2: { ...WRITER, ...AWAY }, ...ends }, own)
@@ -286,5 +286,43 @@ describe('a diskless writer that has lost the replica a1 after 20 s', () => {
     ['the writer had no other replica', keptOut(CONSISTENT, { peers: ['a1'] })],
   ])('admits it if %s', (_, peers) => {
     expect(peers).toEqual([])
+  })
+})
+
+describe('a replica that still has the diskless writer', () => {
+  const LOST_AT_MS = 20_000
+  const held = (change: Partial<HoldFacts> = {}) => [
+    ...unattendedReplicas({ ...facts, resource: cutOff({}, { a2: WRITER }), memory: memoryAt(LOST_AT_MS), nowMs: LOST_AT_MS, ...change }),
+  ]
+  const reportFrom = (node: string, receivedAtMs: number, end: Partial<StorageEntry> = {}): Partial<HoldFacts> => ({
+    reportOf: (peer) => (peer === node ? { ends: [storageEntry('a1', end)], receivedAtMs } : undefined),
+  })
+
+  test('keeps out a replica whose agent was down before the cut', () => {
+    const silentSinceMs = LOST_AT_MS - SILENT_BEFORE_LOSS_MS
+    expect([held(), held(reportFrom('a1', silentSinceMs - 1)), held(reportFrom('a1', silentSinceMs))]).toEqual([['a1'], ['a1'], []])
+  })
+
+  test('admits it when the writer has it again, or runs without it', () => {
+    const ends = [
+      { isConnected: false, isFrozen: true },
+      { isConnected: true, isFrozen: true },
+      { isConnected: false, isFrozen: false },
+    ]
+    expect(ends.map((end) => held(reportFrom('a2', LOST_AT_MS + 1, end)))).toEqual([['a1'], [], []])
+    expect(held(reportFrom('a2', LOST_AT_MS, { isConnected: true }))).toEqual(['a1'])
+  })
+
+  test('admits it at the time limit, at its fence, or if it must resync', () => {
+    const outdated = cutOff({}, { a2: WRITER, a1: { ...AWAY, peerDiskState: 'Outdated' } })
+    expect([held({ nowMs: LOST_AT_MS + MAX_WRITER_WAIT_MS }), held({ isUnfenced: () => false }), held({ resource: outdated })]).toEqual([
+      [],
+      [],
+      [],
+    ])
+  })
+
+  test('holds nothing once it has lost the writer, or is behind itself', () => {
+    expect([held({ resource: cutOff() }), held({ resource: cutOff({ disk: 'Inconsistent' }, { a2: WRITER }) })]).toEqual([[], []])
   })
 })

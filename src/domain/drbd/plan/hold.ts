@@ -5,6 +5,7 @@
  *   a complete replica      the other replicas    DRBD outdates it, and raises it as the writer connects, whose first write can then miss it
  *   one beside another      a diskless writer     the same, for the one that the writer reaches second; they disconnect when it is back
  *   one beside another      that replica          the writer has reached only that one, and DRBD outdates this one if it is lost again
+ *   one beside the writer   one without an agent  as in the first row, which that replica's agent would enforce
  *   one with unsaved marks  a diskless writer     a power loss erases the marks of its last writes; one disconnect saves them
  *   an incomplete replica   a diskless writer     the writer starts a data generation that no complete replica has, and refuses all of them
  *   one without a source    a running writer      DRBD calls its half-finished copy UpToDate
@@ -24,11 +25,13 @@ import {
   isConnectedUpToDate,
   isDiskless,
   isDisklessPeer,
+  isKnownBehind,
   isResyncSource,
+  isWriterWithoutDisk,
   markedKib,
   type Resource,
 } from '../model.ts'
-import { CUT_SPREAD_MS, HOLD_SETTLE_MS, MAX_HOLD_MS, MAX_WRITER_WAIT_MS, REPORT_AGE_MS } from '../times.ts'
+import { CUT_SPREAD_MS, HOLD_SETTLE_MS, MAX_HOLD_MS, MAX_WRITER_WAIT_MS, REPORT_AGE_MS, SILENT_BEFORE_LOSS_MS } from '../times.ts'
 import { isFreezing } from '../volume/freeze-mode.ts'
 import { isConfirmed, lostAtMsOf, type ReplicaMemory } from '../volume/memory.ts'
 import { isWriting } from '../volume/old-generation.ts'
@@ -134,6 +137,29 @@ export function waitingWriters(facts: HoldFacts): ReadonlySet<string> {
   const { resource, nowMs } = facts
   const isWaiting = (one: Connection): boolean => isDisklessPeer(one) && nowMs - heldSinceMs(facts, one.peer) < MAX_WRITER_WAIT_MS
   return hasThirdReplica(resource) && mayPart(facts) ? namesOf(lostWriters(facts).filter(isWaiting)) : NOBODY
+}
+
+/**
+ * The lost replicas that the firewall keeps out until the diskless writer has them again, because they have no agent to do that.
+ * The writer may keep out a silent replica too (`unreadyReplicas`), so this hold is short.
+ */
+export function unattendedReplicas(facts: HoldFacts): ReadonlySet<string> {
+  const { resource, reportOf, nowMs } = facts
+  const writers = resource.connections.filter(isWriterWithoutDisk)
+  if (writers.length === 0 || resource.role !== 'Secondary' || !hasDisk(resource, 'UpToDate')) return NOBODY
+  const isAwaited = (peer: string): boolean =>
+    writers.some((writer) => {
+      const end = endsSince(facts, peer, writer.peer)?.find((one) => one.peer === peer)
+      return end === undefined || (end.isFrozen && !end.isConnected)
+    })
+  const isUnattended = (one: Connection): boolean =>
+    one.connectionState !== 'Connected' &&
+    !isDisklessPeer(one) &&
+    !isKnownBehind(one) &&
+    mayHold(facts, one) &&
+    (reportOf(one.peer)?.receivedAtMs ?? -Infinity) < heldSinceMs(facts, one.peer) - SILENT_BEFORE_LOSS_MS &&
+    nowMs - heldSinceMs(facts, one.peer) < MAX_WRITER_WAIT_MS
+  return namesOf(resource.connections.filter((one) => isUnattended(one) && isAwaited(one.peer)))
 }
 
 /** The writer has reached only that replica. If it is lost again, DRBD keeps that one Consistent, and can outdate this one. */

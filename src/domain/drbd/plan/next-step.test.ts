@@ -232,19 +232,26 @@ test('a Primary is demoted by force once its pods are killed, and not before', (
 })
 
 describe('after the first failed connection to a node, and before a reading has shown the others', () => {
-  const blocked = (resource: Resource, cut: readonly string[], { readAtMs = 0, connectedAtMs = -Infinity } = {}) => {
+  const blocked = (resource: Resource, cut: readonly string[], { readAtMs = 0, connectedAtMs = -Infinity, hasAgent = true } = {}) => {
     const memory = new Map([
       ...remembered(['b1', 'a2'], { lostAtMs: undefined }),
       ...remembered(['b2'], { lostAtMs: undefined, connectedAtMs, primaryInEpoch: first.epoch }),
     ])
     const snapshot = { ...snapshotOf(resource), readAtMs, cutAtMs: new Map(cut.map((node) => [node, 500])) }
     const facts = { ...planFactsOf(first, { ...kept, memory }), shown: snapshot.shown[0], hasFirewall: true }
-    return blockedConnections(facts, first, snapshot, resource).map(({ peer }) => peer)
+    const { node, incarnation } = memberOf(first, 'b1')
+    const report = { kind: 'storage-report', epoch: first.epoch, sequence: 1, page: 0, pages: 1, entries: [] } as const
+    const reports = hasAgent ? withPage(NO_REPORTS, { node, incarnation, life: '1' }, report, facts.nowMs) : NO_REPORTS
+    return blockedConnections({ ...facts, reports }, first, snapshot, resource).map(({ peer }) => peer)
   }
   const ofTwo = volumeWith({ b1: {}, b2: WRITER })
 
   test('the firewall holds the other replica if the writer is cut off too', () => {
     expect([blocked(ofTwo, ['b1', 'b2']), blocked(ofTwo, ['b1']), blocked(ofTwo, [])]).toEqual([['b1'], [], []])
+  })
+
+  test('it holds a replica without an agent although the writer is still connected here', () => {
+    expect(blocked(ofTwo, ['b1'], { hasAgent: false })).toEqual(['b1'])
   })
 
   test('it also holds the writer beside a third replica', () => {

@@ -16,7 +16,7 @@ import {
   planUnlockWithoutTieBreaker,
 } from './diskless-peers.ts'
 import type { ShownResource } from '../adapter/show.ts'
-import { afterCut, planHold, waitingWriters } from './hold.ts'
+import { afterCut, heldPeers, planHold, unattendedReplicas, waitingWriters } from './hold.ts'
 import { planNewGeneration } from './new-generation.ts'
 import { planPause } from './pauses.ts'
 import { planBitmapUuid, planCopy, planOwnReads, planReads, planReconnect, planResume, planRetry } from './repair.ts'
@@ -79,7 +79,7 @@ export function blockedConnections(
   resource: Resource,
 ): readonly Connection[] {
   const expected = snapshot.cutAtMs && afterCut(resource, facts.saved.memory, snapshot.cutAtMs, readAtMsOf(snapshot, resource.name))
-  const holdsOf = (one: Resource) => [holdOf(facts, membership, one), holdOf(facts, membership, one, waitingWriters)]
+  const holdsOf = (one: Resource) => [heldPeers, waitingWriters, unattendedReplicas].map((rule) => holdOf(facts, membership, one, rule))
   const held = [...holdsOf(resource), ...(expected ? holdsOf(expected) : []), facts.unready]
   if (held.every(({ size }) => size === 0) && fencedNodes(membership).length + facts.saved.touched.size === 0) return []
   const views = [resource, ...(expected ? [expected] : [])].map((one) => connectionView(facts, membership, one))
