@@ -47,11 +47,15 @@ describe('a peer is accused', () => {
   })
 
   test('but by an Outdated replica beside a third one that may have served the writer', () => {
-    const withThird = (b1: End) => volumeWith({ b1, b2: {}, a2: WRITER }, { disk: 'Outdated', signals: { last: b1.signals ? 1 : 0 } })
-    const change = { said, previous: withThird({ peerDiskState: 'Outdated' }) }
-    const needIf = (isTakenOver: boolean) =>
-      need(withThird({ signals: { peerDiskRose: 1 } }), { ...change, isTakenOver: () => isTakenOver })
-    expect([needIf(false), needIf(true)]).toEqual(['marks', undefined])
+    const needBeside = (b2: End, isTakenOver = false) => {
+      const at = (last: number, b1: End) => volumeWith({ b1, b2, a2: WRITER }, { disk: 'Outdated', signals: { last } })
+      const previous = at(0, { peerDiskState: 'Outdated' })
+      return need(at(2, { signals: { peerDiskRose: 2 } }), { said, previous, isTakenOver: () => isTakenOver })
+    }
+    const outdated: End = { peerDiskState: 'Outdated' }
+    const mayHaveServed = [{}, { ...AWAY, ...outdated }, { ...outdated, signals: { peerDiskRose: 1 } }]
+    expect(mayHaveServed.map((b2) => needBeside(b2))).toEqual(['marks', 'marks', 'marks'])
+    expect([needBeside(AWAY, true), needBeside(outdated)]).toEqual([undefined, undefined])
   })
 
   test('if DRBD marks a write for it although both are UpToDate', () => {

@@ -27,6 +27,7 @@ import {
   isDisklessPeer,
   isIn,
   isIncompletePeer,
+  isKnownBehind,
   isSkippedPeer,
   isUndecidedPeer,
   isWriterWithoutDisk,
@@ -242,8 +243,13 @@ function mayHaveServed(connection: Connection, reading: RepairReading): boolean 
   if (!previous || before?.connectionState !== 'Connected' || before.losses !== connection.losses) return true
   const hasRisen = resource.connections.some(({ signals }) => isNew(signals?.raisedOwnDisk, reading))
   const isOutdated = [previous, resource].every(({ volumes }) => volumes.every(({ diskState }) => diskState === 'Outdated'))
+  const isBehind = (one: Connection): boolean => {
+    const was = connectionTo(previous, one.peer)
+    const isSteady = was?.losses === one.losses && !isNew(one.signals?.peerDiskRose, reading)
+    return isSteady && [was, one].every((end) => end?.connectionState === 'Connected' && (isKnownBehind(end) || hasDisk(end, 'Diskless')))
+  }
   const hasThird = resource.connections.some(
-    (one) => one !== connection && !isDisklessPeer(one) && !hasDisk(one, 'Diskless') && !isTakenOver(one.peer),
+    (one) => one !== connection && !isDisklessPeer(one) && !isBehind(one) && !isTakenOver(one.peer),
   )
   return hasRisen || !isOutdated || hasThird || markedKib(before) + markedKib(connection) > 0
 }

@@ -22,14 +22,21 @@ describe('a replica becomes suspect', () => {
   })
 
   test('if DRBD outdated and raised its disk while a diskless writer stayed connected', () => {
-    const previous = volumeWith({ a1: AWAY, a2: WRITER }, { disk: 'Outdated', signals: { disturbed: 1, last: 1 } })
-    const after = (own: Parameters<typeof volumeWith>[1], a2 = WRITER, lastUpToDate: Resource | null = healthy) =>
-      next(undefined, volumeWith({ a1: {}, a2 }, { signals: previous.signals, ...own }), {
-        previous,
-        lastUpToDate: lastUpToDate ?? undefined,
-      })
-    expect([after({}), after({ signals: { disturbed: 2, last: 2 } })]).toEqual(['marks', 'full'])
-    expect([after({ resyncs: 1 }), after({}, { ...WRITER, losses: 1 }), after({}, WRITER, null)]).toEqual([undefined, undefined, undefined])
+    const signals = { disturbed: 1, last: 1 }
+    const outdated = (a2: End) => volumeWith({ a1: AWAY, a2 }, { disk: 'Outdated', signals })
+    const after = (own: Parameters<typeof volumeWith>[1], a2 = WRITER, change: Parameters<typeof repairReading>[2] = {}) =>
+      next(undefined, volumeWith({ a1: {}, a2 }, { signals, ...own }), { previous: outdated(WRITER), lastUpToDate: healthy, ...change })
+    expect([after({}), after({ signals: { disturbed: 2, last: 2 } }), after({}, { ...WRITER, ...AWAY })]).toEqual([
+      'marks',
+      'full',
+      'marks',
+    ])
+    expect([
+      after({ resyncs: 1 }),
+      after({}, WRITER, { previous: outdated({ ...WRITER, losses: 1 }) }),
+      after({}, WRITER, { previous: outdated({ ...WRITER, peerRole: 'Secondary' }) }),
+      after({}, WRITER, { lastUpToDate: undefined }),
+    ]).toEqual([undefined, undefined, undefined, undefined])
   })
 
   test('in full if a connection changed after the rise, before the agent read it', () => {
@@ -117,7 +124,7 @@ describe('a replica does not become suspect', () => {
     const mayHaveServed: End[] = [{}, { ...outdated, signals: { peerDiskRose: 1 } }, { ...outdated, losses: 1 }, { ...AWAY, ...outdated }]
     expect(mayHaveServed.map((a1) => afterRise(a1))).toEqual(['marks', 'marks', 'marks', 'marks'])
     const marked = { ...outdated, outOfSyncKib: 4 }
-    expect([afterRise(outdated, {}), afterRise(marked), afterRise(outdated, marked)]).toEqual(['marks', 'marks', 'marks'])
+    expect([afterRise(outdated, {}), afterRise(marked), afterRise(outdated, marked)]).toEqual(['marks', undefined, 'marks'])
   })
 
   test('by a rise while its resync target is away, if that reports an incomplete disk', () => {

@@ -166,13 +166,16 @@ function arising(reading: RepairReading): Suspicion | undefined {
 }
 
 /** DRBD can outdate both replicas. The writer then resumes on the one that reconnects to it, and the other rises later without a resync. */
-function hasRisenBesideWriter({ resource, previous, lastUpToDate }: RepairReading): boolean {
+function hasRisenBesideWriter(reading: RepairReading): boolean {
+  const { resource, previous, lastUpToDate } = reading
   if (!previous || !lastUpToDate || !hasDisk(previous, 'Outdated') || !hasDisk(resource, 'UpToDate')) return false
-  const hasStayed = (writer: Connection): boolean => {
-    const now = connectionTo(resource, writer.peer)
-    return now?.connectionState === 'Connected' && now.losses === writer.losses
+  // A flap may have ended the connection since. If it is back, that has raised the disk.
+  const hadStayed = ({ peer, losses }: Connection): boolean => {
+    const before = connectionTo(previous, peer)
+    const isBack = isNew(connectionTo(resource, peer)?.signals?.raisedOwnDisk, reading)
+    return before !== undefined && isWriterWithoutDisk(before) && before.losses === losses && !isBack
   }
-  return resource.resyncs === lastUpToDate.resyncs && lastUpToDate.connections.filter(isWriterWithoutDisk).some(hasStayed)
+  return resource.resyncs === lastUpToDate.resyncs && lastUpToDate.connections.filter(isWriterWithoutDisk).some(hadStayed)
 }
 
 /** A writer needs one UpToDate replica for each write. If no other can have been that one, this replica has missed nothing. */
@@ -196,10 +199,10 @@ function isOnlyReplica(reading: RepairReading, rise: number): boolean {
   })
 }
 
-/** DRBD can outdate both replicas. The other one then rises after this one, or not at all. Marks would show writes from before. */
+/** DRBD can outdate both replicas. The other one then rises after this one, or not at all. Earlier marks would show a write. */
 function hasStayedBehind(now: Connection, rise: number, reading: RepairReading): boolean {
   const before = reading.previous && connectionTo(reading.previous, now.peer)
-  if (before === undefined || !isKnownBehind(before) || !hasDisk(before, 'Outdated') || markedKib(before) + markedKib(now) > 0) return false
+  if (before === undefined || !isKnownBehind(before) || !hasDisk(before, 'Outdated') || markedKib(before) > 0) return false
   const rose = now.signals?.peerDiskRose
   return isNew(rose, reading) ? rose > rise : isKnownBehind(now)
 }
