@@ -33,10 +33,11 @@ describe('a replica becomes suspect', () => {
     ])
     expect([
       after({ resyncs: 1 }),
+      after({ connections: volumeWith({ a1: { signals: { resyncedFrom: 2 } }, a2: WRITER }).connections }),
       after({}, WRITER, { previous: outdated({ ...WRITER, losses: 1 }) }),
       after({}, WRITER, { previous: outdated({ ...WRITER, peerRole: 'Secondary' }) }),
       after({}, WRITER, { lastUpToDate: undefined }),
-    ]).toEqual([undefined, undefined, undefined, undefined])
+    ]).toEqual([undefined, undefined, undefined, undefined, undefined])
   })
 
   test('in full if a connection changed after the rise, before the agent read it', () => {
@@ -117,12 +118,13 @@ describe('a replica does not become suspect', () => {
 
   test('by a rise while the other replica stays Outdated, or rises later', () => {
     const outdated: End = { peerDiskState: 'Outdated' }
-    const afterRise = (a1: End, before = outdated) =>
-      next(undefined, risen({ a1 }), { previous: volumeWith({ a1: before, a2: { ...WRITER, ...AWAY } }, { disk: 'Outdated' }) })
+    const afterRise = (a1: End, before = outdated, said: Said = clean) =>
+      next(undefined, risen({ a1 }), { previous: volumeWith({ a1: before, a2: { ...WRITER, ...AWAY } }, { disk: 'Outdated' }), said })
     const behind: End[] = [outdated, { peerDiskState: 'Inconsistent' }, { signals: { peerDiskRose: 3 } }]
     expect(behind.map((a1) => afterRise(a1))).toEqual([undefined, undefined, undefined])
     const mayHaveServed: End[] = [{}, { ...outdated, signals: { peerDiskRose: 1 } }, { ...outdated, losses: 1 }, { ...AWAY, ...outdated }]
     expect(mayHaveServed.map((a1) => afterRise(a1))).toEqual(['marks', 'marks', 'marks', 'marks'])
+    expect(afterRise(outdated, outdated, {})).toBe('marks')
     const marked = { ...outdated, outOfSyncKib: 4 }
     expect([afterRise(outdated, {}), afterRise(marked), afterRise(outdated, marked)]).toEqual(['marks', undefined, 'marks'])
   })

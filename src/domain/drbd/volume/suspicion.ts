@@ -11,7 +11,7 @@
  *   state          event                                                                 next state
  *   none           its disk rose to UpToDate as a diskless Primary connected,            marks
  *                  and another replica could serve that Primary
- *   none           DRBD outdated and raised its disk while a diskless Primary stayed     marks
+ *   none           DRBD outdated its disk beside a diskless Primary, and raised it       marks
  *   none           it is Outdated and reaches the writer, and no resync begins          marks
  *   none           it returns from a fence with unshared writes (accusations.ts)         full
  *   any            DRBD erased the marks of its unfinished resync (erased-marks.ts)      full
@@ -175,7 +175,9 @@ function hasRisenBesideWriter(reading: RepairReading): boolean {
     const isBack = isNew(connectionTo(resource, peer)?.signals?.raisedOwnDisk, reading)
     return before !== undefined && isWriterWithoutDisk(before) && before.losses === losses && !isBack
   }
-  return resource.resyncs === lastUpToDate.resyncs && lastUpToDate.connections.filter(isWriterWithoutDisk).some(hadStayed)
+  const isResynced =
+    resource.resyncs !== lastUpToDate.resyncs || resource.connections.some((one) => isNew(one.signals?.resyncedFrom, reading))
+  return !isResynced && lastUpToDate.connections.filter(isWriterWithoutDisk).some(hadStayed)
 }
 
 /** A writer needs one UpToDate replica for each write. If no other can have been that one, this replica has missed nothing. */
@@ -199,10 +201,11 @@ function isOnlyReplica(reading: RepairReading, rise: number): boolean {
   })
 }
 
-/** DRBD can outdate both replicas. The other one then rises after this one, or not at all. Earlier marks would show a write. */
+/** DRBD can outdate both replicas. The other one then rises after this one, or not at all. Only its agent knows of earlier writes there. */
 function hasStayedBehind(now: Connection, rise: number, reading: RepairReading): boolean {
   const before = reading.previous && connectionTo(reading.previous, now.peer)
   if (before === undefined || !isKnownBehind(before) || !hasDisk(before, 'Outdated') || markedKib(before) > 0) return false
+  if (reading.reportOf(now.peer) === undefined) return false
   const rose = now.signals?.peerDiskRose
   return isNew(rose, reading) ? rose > rise : isKnownBehind(now)
 }
