@@ -12,7 +12,7 @@ function lineOf(
   change: Partial<RepairView>,
   returning: readonly string[] = [],
 ) {
-  const view = { resource, paused: new Set(), currentReplicas: () => new Set(['a1']), ...change } as RepairView
+  const view = { resource, paused: new Set(), suspects: new Map(), currentReplicas: () => new Set(['a1']), ...change } as RepairView
   const step = planPause(view, state, returning)
   return step && commandLine(step.command).join(' ')
 }
@@ -39,6 +39,16 @@ describe('the suspect b1, beside the current a1 and the unproven b2', () => {
   test('b1 keeps the pause if a reading shows the copy before its signal does', () => {
     const begun = volumeWith({ a1: { replicationState: 'SyncTarget' }, b2: PAUSED, a2: WRITER }, { disk: 'Inconsistent' })
     expect(lineOf(begun, 'full', { paused })).toBeUndefined()
+  })
+
+  test('b1 turns to b2 if its source has become suspect and has paused the copy', () => {
+    const a1: End = { replicationState: 'PausedSyncT', resyncSuspended: 'user,peer' }
+    const stopped = volumeWith({ a1, b2: { ...PAUSED, replicationState: 'PausedSyncT' }, a2: WRITER }, { disk: 'Inconsistent' })
+    const change = { paused, currentReplicas: () => new Set(['b2']) }
+    expect([lineOf(stopped, 'full', { ...change, suspects: new Map([['a1', 'full']]) }), lineOf(stopped, 'full', change)]).toEqual([
+      'resume-sync pvc-1 3 0',
+      undefined,
+    ])
   })
 
   test('b1 resumes a resync to b2 that copies nothing, if b2 reaches a1, needs nothing from it, and is not suspect', () => {

@@ -60,8 +60,11 @@ export function planPause(
   if (state !== 'full' && paused.size + waiting.length === 0) return undefined
   const isResyncing = ({ peer, volumes }: Connection): boolean =>
     !paused.has(peer) && volumes.some(({ replicationState }) => replicationState !== 'Established' && replicationState !== 'Off')
+  // A source that has become suspect pauses the copy, and its own repair waits for this resync.
+  const isAbandoned = ({ peer, volumes }: Connection): boolean =>
+    state === 'full' && view.suspects.has(peer) && volumes.every(({ resyncSuspended }) => resyncSuspended.includes('peer'))
   // The reading and the signal of a copy come in either order. Once the copy has ended, a paused resync would keep the disk Inconsistent.
-  const isCopyShown = !hasDisk(resource, 'UpToDate') && connections.some(isResyncing)
+  const isCopyShown = !hasDisk(resource, 'UpToDate') && connections.some((one) => isResyncing(one) && !isAbandoned(one))
   if (state === 'copying' ? isCopyShown || !hasDisk(resource, 'Inconsistent') : state === 'full' && isCopyShown) return undefined
   const hasSource = state === 'full' && connections.some((one) => isConnectedUpToDate(one) && !isUnproven(view, one))
   const unproven = hasSource ? connections.filter((one) => isUnproven(view, one) && !awaitsEmptyResync(view, one)) : []
