@@ -333,10 +333,10 @@ test('while fencing is suspended, a writer resumes after a short cut although no
   expect([site.writers, site.suspects, site.harm([]).violations]).toEqual([['a2'], [], []])
 })
 
-async function flapWithoutAgent(downBeforeMs: number, seed: number): Promise<Site> {
-  const site = await siteOf({ seed, fullCopyMs: 1_000 })
+test('a flap costs no full copy although the agent of the remote replica is down', async () => {
+  const site = await siteOf({ fullCopyMs: 1_000 })
   site.apply({ kind: 'leave', target: 'a1', backMs: 2_500 })
-  await site.wait(downBeforeMs)
+  await site.wait(5_000)
   for (const upMs of [500, 1_250, 750]) {
     site.apply({ kind: 'cut', from: 'a', to: 'b', isOneWay: false })
     await site.wait(2_250)
@@ -344,11 +344,6 @@ async function flapWithoutAgent(downBeforeMs: number, seed: number): Promise<Sit
     await site.wait(upMs)
   }
   await site.wait(60_000)
-  return site
-}
-
-test('a flap costs no full copy although the agent of the remote replica is down', async () => {
-  const site = await flapWithoutAgent(5_000, 1)
   expect([site.suspects, countOf(site, 'drbd copy-all')]).toEqual([[], 0])
   expect(site.harm([])).toMatchObject({ violations: [], down: 0, killed: 0 })
 })
