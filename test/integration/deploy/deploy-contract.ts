@@ -39,12 +39,16 @@ export function deployContract(connect: () => Connection): void {
       expect(second.filter(({ reply }) => reply.status !== 409).map(nameOf)).toEqual([])
     })
 
-    test('fences are served', async () => {
+    // The first list starts the resource's cache. Without it, a real server can take five minutes to remove the definition.
+    test.each([
+      ['fences', 'FenceList'],
+      ['operatorrequests', 'OperatorRequestList'],
+    ])('%s are served', async (plural, kind) => {
       const served = await eventually(
-        () => call(connect(), 'GET', '/apis/roomfence.io/v1/fences'),
+        () => call(connect(), 'GET', `/apis/roomfence.io/v1/${plural}`),
         ({ status }) => status === 200,
       )
-      expect(served.body).toMatchObject({ kind: 'FenceList', items: [] })
+      expect(served.body).toMatchObject({ kind, items: [] })
     })
   })
 }
