@@ -1,6 +1,6 @@
 /**
  * A drbdsetup for any number of volumes in freeze mode, each with one peer. This node is Primary of every other one. It is a shell script
- * that keeps recorded output in files, so it costs little more than the start of a program.
+ * that keeps recorded output in files, so it costs little more than the start of a program. As in DRBD, an event follows its change.
  */
 import { appendFileSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -29,13 +29,11 @@ case $1 in
     cat "$@" | head -c -2; echo ']' ;;
   events2) exec tail -n +1 -f --pid=$PPID -s 0.5 events ;;
   disconnect)
-    echo "change connection name:$2 peer-node-id:1 connection:StandAlone" >> events
-    exec mv "cut/$2" status ;;
+    mv "cut/$2" status && echo "change connection name:$2 peer-node-id:1 connection:StandAlone" >> events ;;
   net-options) exec mv "unlocked/$2" show ;;
   resume-io)
     read -r name < "minors/$2"
-    echo "change resource name:$name suspended:no" >> events
-    exec mv "thawed/$name" status ;;
+    mv "thawed/$name" status && echo "change resource name:$name suspended:no" >> events ;;
 esac
 `
 
