@@ -41,14 +41,14 @@ describe('the suspect b1, beside the current a1 and the unproven b2', () => {
     expect(lineOf(begun, 'full', { paused })).toBeUndefined()
   })
 
-  test('b1 turns to b2 if its source has become suspect and has paused the copy', () => {
+  test('b1 turns to a current b2 if its source has become suspect and has paused the copy', () => {
     const a1: End = { replicationState: 'PausedSyncT', resyncSuspended: 'user,peer' }
     const stopped = volumeWith({ a1, b2: { ...PAUSED, replicationState: 'PausedSyncT' }, a2: WRITER }, { disk: 'Inconsistent' })
     const change = { paused, currentReplicas: () => new Set(['b2']) }
-    expect([lineOf(stopped, 'full', { ...change, suspects: new Map([['a1', 'full']]) }), lineOf(stopped, 'full', change)]).toEqual([
-      'resume-sync pvc-1 3 0',
-      undefined,
-    ])
+    const suspects = new Map([['a1', 'full' as const]])
+    expect(lineOf(stopped, 'full', { ...change, suspects })).toBe('resume-sync pvc-1 3 0')
+    expect(lineOf(stopped, 'full', change)).toBeUndefined()
+    expect(lineOf(stopped, 'full', { paused, suspects, currentReplicas: () => new Set() })).toBeUndefined()
   })
 
   test('b1 resumes a resync to b2 that copies nothing, if b2 reaches a1, needs nothing from it, and is not suspect', () => {

@@ -62,7 +62,10 @@ export function planPause(
     !paused.has(peer) && volumes.some(({ replicationState }) => replicationState !== 'Established' && replicationState !== 'Off')
   // A source that has become suspect pauses the copy, and its own repair waits for this resync.
   const isAbandoned = ({ peer, volumes }: Connection): boolean =>
-    state === 'full' && view.suspects.has(peer) && volumes.every(({ resyncSuspended }) => resyncSuspended.includes('peer'))
+    state === 'full' &&
+    view.suspects.has(peer) &&
+    volumes.every(({ resyncSuspended }) => resyncSuspended.includes('peer')) &&
+    connections.some((one) => one.connectionState === 'Connected' && view.currentReplicas().has(one.peer))
   // The reading and the signal of a copy come in either order. Once the copy has ended, a paused resync would keep the disk Inconsistent.
   const isCopyShown = !hasDisk(resource, 'UpToDate') && connections.some((one) => isResyncing(one) && !isAbandoned(one))
   if (state === 'copying' ? isCopyShown || !hasDisk(resource, 'Inconsistent') : state === 'full' && isCopyShown) return undefined

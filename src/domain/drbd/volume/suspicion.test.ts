@@ -213,6 +213,15 @@ describe('a suspicion that needs a full copy', () => {
     expect([next(copying, target, { previous: target }), next(copying, target, { previous: target }, ['a1'])]).toEqual(['copying', 'full'])
   })
 
+  test('needs another copy if its source has become suspect and has paused this one', () => {
+    const after = (resyncSuspended: string, suspects: string[]) => {
+      const a1: End = { replicationState: 'PausedSyncT', resyncSuspended, outOfSyncKib: 4 }
+      const paused = volumeWith({ a1, a2: WRITER }, { disk: 'Inconsistent' })
+      return next(copying, paused, { previous: paused }, suspects)
+    }
+    expect([after('peer', ['a1']), after('peer', []), after('user,peer', ['a1'])]).toEqual(['full', 'copying', 'copying'])
+  })
+
   test('is not disturbed by a paused resync from another suspect replica', () => {
     const beside = {
       ...target,

@@ -42,6 +42,7 @@ import {
   isDisklessPeer,
   isIn,
   isKnownBehind,
+  isPausedHere,
   isWriterWithoutDisk,
   markedKib,
   type Resource,
@@ -102,8 +103,7 @@ export function nextSuspicion(
   const { resource, previous, nowMs } = reading
   if (isDiskless(resource)) return undefined
   const isCopiedFrom = (one: Connection): boolean =>
-    isNew(one.signals?.resyncedFrom, reading) ||
-    (before?.kind === 'copying' && one.volumes.some(({ replicationState }) => replicationState === 'SyncTarget') && markedKib(one) > 0)
+    isNew(one.signals?.resyncedFrom, reading) || (before?.kind === 'copying' && isSourceOfCopy(one, resource))
   if (resource.connections.some((one) => isCopiedFrom(one) && isSuspect(one.peer)) || mayLosePendingWrites(reading)) return FULL
   const copied = resource.signals?.fullCopyBegan
   if ((cutShort(reading) ?? 0) > (copied ?? 0)) return FULL
@@ -128,6 +128,12 @@ export function nextSuspicion(
       if (!isWithoutMarks(reading, -Infinity, isSuspect)) return { ...state, sinceMs: nowMs }
       return isWithoutMarks(reading, state.sinceMs + SUSPICION_SETTLE_MS, isSuspect) ? undefined : state
   }
+}
+
+/** A source that becomes suspect pauses the copy, possibly before this agent hears of that. */
+function isSourceOfCopy(one: Connection, { connections }: Resource): boolean {
+  const isStopped = isIn(one, 'PausedSyncT') && !isPausedHere(one) && !connections.some((other) => isIn(other, 'SyncTarget'))
+  return (isIn(one, 'SyncTarget') || isStopped) && markedKib(one) > 0
 }
 
 /** Without a third replica, DRBD replaces the marks only by those of every block that was ever written. */
