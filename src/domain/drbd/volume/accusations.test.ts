@@ -47,15 +47,21 @@ describe('a peer is accused', () => {
   })
 
   test('but by an Outdated replica beside a third one that may have served the writer', () => {
-    const needBeside = (b2: End, isTakenOver = false) => {
+    const needBeside = (b2: End, change: Parameters<typeof next>[1] = {}) => {
       const at = (last: number, b1: End) => volumeWith({ b1, b2, a2: WRITER }, { disk: 'Outdated', signals: { last } })
       const previous = at(0, { peerDiskState: 'Outdated' })
-      return need(at(2, { signals: { peerDiskRose: 2 } }), { said, previous, isTakenOver: () => isTakenOver })
+      return need(at(2, { signals: { peerDiskRose: 2 } }), { said: { b1: {}, b2: {} }, previous, ...change })
     }
     const outdated: End = { peerDiskState: 'Outdated' }
     const mayHaveServed = [{}, { ...AWAY, ...outdated }, { ...outdated, signals: { peerDiskRose: 1 } }]
     expect(mayHaveServed.map((b2) => needBeside(b2))).toEqual(['marks', 'marks', 'marks'])
-    expect([needBeside(AWAY, true), needBeside(outdated)]).toEqual([undefined, undefined])
+    expect([needBeside(AWAY, { isTakenOver: () => true }), needBeside(outdated)]).toEqual([undefined, undefined])
+    // Only the agent of the third replica knows of earlier writes there.
+    expect(needBeside(outdated, { said })).toBe('marks')
+    // The report of a lost resync target can be older than the end of its resync.
+    expect(needBeside({ ...AWAY, peerDiskState: 'Inconsistent' }, { said: { b1: {}, b2: { repair: { isIncomplete: true } } } })).toBe(
+      'marks',
+    )
   })
 
   test('if DRBD marks a write for it although both are UpToDate', () => {

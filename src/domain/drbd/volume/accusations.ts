@@ -27,14 +27,22 @@ import {
   isDisklessPeer,
   isIn,
   isIncompletePeer,
-  isKnownBehind,
   isSkippedPeer,
   isUndecidedPeer,
   isWriterWithoutDisk,
   markedKib,
   type Resource,
 } from '../model.ts'
-import { accusationIn, endTo, isDisturbedAfter, isNew, lastSignal, type PeerReport, type RepairReading } from './suspicion.ts'
+import {
+  accusationIn,
+  endTo,
+  isDisturbedAfter,
+  isNew,
+  lastSignal,
+  mayHaveServed,
+  type PeerReport,
+  type RepairReading,
+} from './suspicion.ts'
 
 export interface Accusation {
   readonly need: Need
@@ -230,28 +238,24 @@ function sighting(
   if (isUnmarked || (wasAwaited && isLeftAlone) || (isAccusedByClient && !isAdopted)) return { need: 'full', signal }
   const isCopiedTo = isResynced(connection, reading) && isSyncedFromHere(connection) && markedKib(connection) > 0
   if (reading.isSuspect && isCopiedTo && adopted !== 'full') return { need: 'full', signal }
-  if (rise !== undefined && (wasAwaited || mayHaveServed(connection, reading))) return { need: 'marks', signal: rise }
+  if (rise !== undefined && (wasAwaited || !isPeerOnlyReplica(connection, rise, reading))) return { need: 'marks', signal: rise }
   const isMissed =
     !isAdopted && (hasGainedMarks(connection, reading) || isSkipped(resource, connection) || isPassedOver(connection, reading))
   return isMissed ? { need: wasAwaited ? 'full' : 'marks', signal } : undefined
 }
 
-/** Whether any replica but the peer's may have received writes. An Outdated one gets none, and its marks would show earlier ones. */
-function mayHaveServed(connection: Connection, reading: RepairReading): boolean {
-  const { resource, previous, isTakenOver } = reading
+/** As `isOnlyReplica`, seen from another replica. An Outdated one gets no writes, and its marks would show earlier ones. */
+function isPeerOnlyReplica(connection: Connection, rise: number, reading: RepairReading): boolean {
+  const { resource, previous } = reading
   const before = previous && connectionTo(previous, connection.peer)
-  if (!previous || before?.connectionState !== 'Connected' || before.losses !== connection.losses) return true
-  const hasRisen = resource.connections.some(({ signals }) => isNew(signals?.raisedOwnDisk, reading))
-  const isOutdated = [previous, resource].every(({ volumes }) => volumes.every(({ diskState }) => diskState === 'Outdated'))
-  const isBehind = (one: Connection): boolean => {
-    const was = connectionTo(previous, one.peer)
-    const isSteady = was?.losses === one.losses && !isNew(one.signals?.peerDiskRose, reading)
-    return isSteady && [was, one].every((end) => end?.connectionState === 'Connected' && (isKnownBehind(end) || hasDisk(end, 'Diskless')))
-  }
-  const hasThird = resource.connections.some(
-    (one) => one !== connection && !isDisklessPeer(one) && !isBehind(one) && !isTakenOver(one.peer),
+  if (!previous || before?.connectionState !== 'Connected' || before.losses !== connection.losses) return false
+  return (
+    [previous, resource].every(({ volumes }) => volumes.every(({ diskState }) => diskState === 'Outdated')) &&
+    markedKib(before) + markedKib(connection) === 0 &&
+    !resource.connections.some(
+      (one) => isNew(one.signals?.raisedOwnDisk, reading) || (one !== connection && mayHaveServed(one, rise, reading)),
+    )
   )
-  return hasRisen || !isOutdated || hasThird || markedKib(before) + markedKib(connection) > 0
 }
 
 /** A handshake that finds one generation erases the marks, and begins no resync. */

@@ -114,6 +114,7 @@ describe('a replica does not become suspect', () => {
       next(undefined, risen({ a1 }), { previous: volumeWith({ a1, a2: { ...WRITER, ...AWAY } }, { disk }), isTakenOver: () => isTakenOver })
     expect([afterRise({ peerDiskState: 'Inconsistent' }), afterRise(AWAY, true)]).toEqual([undefined, undefined])
     expect([afterRise(AWAY), afterRise(AWAY, true, 'Inconsistent')]).toEqual(['marks', 'marks'])
+    expect(afterRise({ peerDiskState: 'Inconsistent', signals: { peerDiskRose: 1 } })).toBe('marks')
   })
 
   test('by a rise while the other replica stays Outdated, or rises later', () => {
@@ -125,6 +126,9 @@ describe('a replica does not become suspect', () => {
     const mayHaveServed: End[] = [{}, { ...outdated, signals: { peerDiskRose: 1 } }, { ...outdated, losses: 1 }, { ...AWAY, ...outdated }]
     expect(mayHaveServed.map((a1) => afterRise(a1))).toEqual(['marks', 'marks', 'marks', 'marks'])
     expect(afterRise(outdated, outdated, {})).toBe('marks')
+    const previous = volumeWith({ a1: outdated, a2: { ...WRITER, ...AWAY } }, { disk: 'Outdated' })
+    const withoutVolume = { ends: [], receivedAtMs: 0 }
+    expect(next(undefined, risen({ a1: outdated }), { previous, reportOf: () => withoutVolume })).toBe('marks')
     const marked = { ...outdated, outOfSyncKib: 4 }
     expect([afterRise(outdated, {}), afterRise(marked), afterRise(outdated, marked)]).toEqual(['marks', undefined, 'marks'])
   })

@@ -188,33 +188,31 @@ function hasRisenBesideWriter(reading: RepairReading): boolean {
 
 /** A writer needs one UpToDate replica for each write. If no other can have been that one, this replica has missed nothing. */
 function isOnlyReplica(reading: RepairReading, rise: number): boolean {
-  const { resource, previous, isTakenOver, reportOf } = reading
+  const { resource, previous, reportOf } = reading
   if (previous === undefined || hasDisk(previous, 'Inconsistent') || previous.resyncs !== resource.resyncs) return false
-  return resource.connections.every((now) => {
-    const both = [now, connectionTo(previous, now.peer)]
-    const isSteady = both[1]?.losses === now.losses
-    const isAway = isSteady && isTakenOver(now.peer) && both.every((one) => one?.connectionState !== 'Connected')
-    // DRBD keeps showing a lost resync target as Inconsistent. Only its own agent knows whether the resync had ended.
-    const isInView = isSteady && both.every((one) => one?.connectionState === 'Connected')
-    const isIncomplete = both.every((one) => one !== undefined && (hasDisk(one, 'Inconsistent') || hasDisk(one, 'Diskless')))
-    const wasOutdated = isInView && hasStayedBehind(now, rise, reading)
-    return (
-      isDisklessPeer(now) ||
-      isAway ||
-      wasOutdated ||
-      (isIncomplete && (isInView || reportOf(now.peer)?.ends[0]?.repair?.isIncomplete === true))
-    )
-  })
+  // DRBD keeps showing a lost resync target as Inconsistent. Only its own agent knows whether the resync had ended.
+  const isStillIncomplete = (now: Connection): boolean =>
+    [now, connectionTo(previous, now.peer)].every(isIncomplete) && reportOf(now.peer)?.ends[0]?.repair?.isIncomplete === true
+  return resource.connections.every((one) => !mayHaveServed(one, rise, reading) || isStillIncomplete(one))
 }
 
-/** DRBD can outdate both replicas. The other one then rises after this one, or not at all. Only its agent knows of earlier writes there. */
-function hasStayedBehind(now: Connection, rise: number, reading: RepairReading): boolean {
+/** Whether this peer's replica may have received a write before another one's disk rose. */
+export function mayHaveServed(now: Connection, rise: number, reading: RepairReading): boolean {
+  if (isDisklessPeer(now)) return false
   const before = reading.previous && connectionTo(reading.previous, now.peer)
-  if (before === undefined || !isKnownBehind(before) || !hasDisk(before, 'Outdated') || markedKib(before) > 0) return false
-  if (reading.reportOf(now.peer) === undefined) return false
+  if (before === undefined || before.losses !== now.losses) return true
+  const connected = [before, now].filter(({ connectionState }) => connectionState === 'Connected').length
+  if (connected < 2) return connected > 0 || !reading.isTakenOver(now.peer)
   const rose = now.signals?.peerDiskRose
-  return isNew(rose, reading) ? rose > rise : isKnownBehind(now)
+  if (isNew(rose, reading) && rose <= rise) return true
+  if ([before, now].every(isIncomplete)) return false
+  // DRBD can outdate both replicas. The other one then rises later, or not at all. Only its agent knows of earlier writes there.
+  const wasOutdated = isKnownBehind(before) && hasDisk(before, 'Outdated') && markedKib(before) === 0
+  return !(wasOutdated && reading.reportOf(now.peer)?.ends[0] !== undefined && (isNew(rose, reading) || isKnownBehind(now)))
 }
+
+const isIncomplete = (one: Connection | undefined): boolean =>
+  one !== undefined && (hasDisk(one, 'Inconsistent') || hasDisk(one, 'Diskless'))
 
 /** The connection may be down again, so the peer's role is not checked. */
 const isWriterCandidate = (connection: Connection): boolean => isDisklessPeer(connection) || isWriterWithoutDisk(connection)
