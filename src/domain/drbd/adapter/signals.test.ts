@@ -62,7 +62,7 @@ test.each([
 })
 
 test('only a copy of every block counts as a full copy, and the end of a copy is no rise', () => {
-  expect(signalsIn('full-copy')).toEqual({ a1: ['resyncedTo b1'], b1: ['resyncedFrom a1', 'fullCopyBegan'], a2: [] })
+  expect(signalsIn('full-copy')).toEqual({ a1: ['resyncedTo b1'], b1: ['fullCopyBegan', 'resyncedFrom a1'], a2: [] })
   expect(signalsIn('marked-copy')).toEqual({ a1: ['resyncedTo b1'], b1: ['resyncedFrom a1'], a2: [] })
 })
 

@@ -187,9 +187,6 @@ export class SignalDetector {
     // The peer has lost a Primary.
     if (isOnlyDisk && wasDisk === 'UpToDate' && disk === 'Consistent') this.#signal(followed, 'disturbed')
     if (replication?.startsWith('Verify') === true) this.#peerSignal(followed, peer, 'verified')
-    // Beside a resync from one replica, DRBD runs an empty one from each other.
-    if (isResync(replication) && fields.get('out-of-sync') !== '0')
-      this.#peerSignal(followed, peer, replication === 'SyncTarget' ? 'resyncedFrom' : 'resyncedTo')
     const sizeKib = Number(followed.devices.get(volume)?.get('size'))
     const isAllMarked = Number(fields.get('out-of-sync')) >= sizeKib
     // DRBD can return to a source that has begun, and then copies only the rest. The initial dump does not show whether a paused one has.
@@ -206,6 +203,9 @@ export class SignalDetector {
         this.#signal(followed, followed.isAttachedAlone === true ? 'diskReplacedAlone' : 'diskReplaced')
       followed.isAttachedInUse = false
     }
+    // Beside a resync from one replica, DRBD runs an empty one from each other. A copy's source is signalled after its start.
+    if (isResync(replication) && fields.get('out-of-sync') !== '0')
+      this.#peerSignal(followed, peer, replication === 'SyncTarget' ? 'resyncedFrom' : 'resyncedTo')
     if (marksOf(followed, volume).onPeerDevice(Number(fields.get('peer-node-id')), fields, sizeKib)) {
       this.#signal(followed, 'resyncCutShort')
       // The start of the next volume's resync must not look like that of a new full copy.

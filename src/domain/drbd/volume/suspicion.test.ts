@@ -114,7 +114,22 @@ describe('a replica does not become suspect', () => {
       next(undefined, risen({ a1 }), { previous: volumeWith({ a1, a2: { ...WRITER, ...AWAY } }, { disk }), isTakenOver: () => isTakenOver })
     expect([afterRise({ peerDiskState: 'Inconsistent' }), afterRise(AWAY, true)]).toEqual([undefined, undefined])
     expect([afterRise(AWAY), afterRise(AWAY, true, 'Inconsistent')]).toEqual(['marks', 'marks'])
-    expect(afterRise({ peerDiskState: 'Inconsistent', signals: { peerDiskRose: 1 } })).toBe('marks')
+  })
+
+  test('but by a rise after an incomplete replica had risen, or beside one with a complete volume', () => {
+    const previous = (a1: End) => volumeWith({ a1, a2: { ...WRITER, ...AWAY } }, { disk: 'Outdated' })
+    const incomplete: End = { peerDiskState: 'Inconsistent' }
+    const said = { a1: { repair: { isIncomplete: true as const } } }
+    expect(next(undefined, risen({ a1: { ...incomplete, signals: { peerDiskRose: 1 } } }), { previous: previous(incomplete), said })).toBe(
+      'marks',
+    )
+    const withSecondVolume = ({ connections, ...rest }: Resource): Resource => ({
+      ...rest,
+      connections: connections.map((one, index) =>
+        index > 0 ? one : { ...one, volumes: [...one.volumes, ...(healthy.connections[0]?.volumes ?? [])] },
+      ),
+    })
+    expect(next(undefined, withSecondVolume(risen({ a1: incomplete })), { previous: withSecondVolume(previous(incomplete)) })).toBe('marks')
   })
 
   test('by a rise while the other replica stays Outdated, or rises later', () => {
@@ -217,13 +232,22 @@ describe('a suspicion that needs a full copy', () => {
     expect([next(copying, target, { previous: target }), next(copying, target, { previous: target }, ['a1'])]).toEqual(['copying', 'full'])
   })
 
-  test('needs another copy if its source has become suspect and has paused this one', () => {
-    const after = (resyncSuspended: string, suspects: string[]) => {
-      const a1: End = { replicationState: 'PausedSyncT', resyncSuspended, outOfSyncKib: 4 }
-      const paused = volumeWith({ a1, a2: WRITER }, { disk: 'Inconsistent' })
-      return next(copying, paused, { previous: paused }, suspects)
-    }
-    expect([after('peer', ['a1']), after('peer', []), after('user,peer', ['a1'])]).toEqual(['full', 'copying', 'copying'])
+  const afterPause = (before: Suspicion, a1: End, b2: End = {}, suspects = ['a1']) => {
+    const stopped: End = { replicationState: 'PausedSyncT', resyncSuspended: 'peer', outOfSyncKib: 4, ...a1 }
+    const paused = volumeWith({ a1: stopped, b2, a2: WRITER }, { disk: 'Inconsistent', signals: { fullCopyBegan: 2, last: 3 } })
+    return next(before, paused, { previous: paused }, suspects)
+  }
+
+  test('needs another copy if a replica that sent a part of this one has become suspect', () => {
+    const source = { signals: { resyncedFrom: 3 } }
+    const continued: End = { replicationState: 'SyncTarget', outOfSyncKib: 4 }
+    expect([afterPause(copying, source), afterPause(copying, source, continued)]).toEqual(['full', 'full'])
+    expect([afterPause(copying, source, {}, []), afterPause(copying, { signals: { resyncedFrom: 1 } })]).toEqual(['copying', 'copying'])
+  })
+
+  test('needs another copy after a restart of the agent if a suspect replica may have sent a part', () => {
+    const restored: Suspicion = { kind: 'copying', signal: 3, sinceMs: -Infinity }
+    expect([afterPause(restored, {}), afterPause(restored, { resyncSuspended: 'user,peer' })]).toEqual(['full', 'copying'])
   })
 
   test('is not disturbed by a paused resync from another suspect replica', () => {

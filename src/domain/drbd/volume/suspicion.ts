@@ -103,7 +103,7 @@ export function nextSuspicion(
   const { resource, previous, nowMs } = reading
   if (isDiskless(resource)) return undefined
   const isCopiedFrom = (one: Connection): boolean =>
-    isNew(one.signals?.resyncedFrom, reading) || (before?.kind === 'copying' && isSourceOfCopy(one, resource))
+    isNew(one.signals?.resyncedFrom, reading) || (before?.kind === 'copying' && isSourceOfCopy(one, before))
   if (resource.connections.some((one) => isCopiedFrom(one) && isSuspect(one.peer)) || mayLosePendingWrites(reading)) return FULL
   const copied = resource.signals?.fullCopyBegan
   if ((cutShort(reading) ?? 0) > (copied ?? 0)) return FULL
@@ -130,10 +130,10 @@ export function nextSuspicion(
   }
 }
 
-/** A source that becomes suspect pauses the copy, possibly before this agent hears of that. */
-function isSourceOfCopy(one: Connection, { connections }: Resource): boolean {
-  const isStopped = isIn(one, 'PausedSyncT') && !isPausedHere(one) && !connections.some((other) => isIn(other, 'SyncTarget'))
-  return (isIn(one, 'SyncTarget') || isStopped) && markedKib(one) > 0
+/** A source that becomes suspect pauses the copy, and DRBD may continue it from another. A new process cannot tell which ones took part. */
+function isSourceOfCopy(one: Connection, { signal, sinceMs }: Extract<Suspicion, { kind: 'copying' }>): boolean {
+  const mayHaveBegun = sinceMs === -Infinity && isIn(one, 'PausedSyncT') && !isPausedHere(one)
+  return (one.signals?.resyncedFrom ?? 0) > signal || ((isIn(one, 'SyncTarget') || mayHaveBegun) && markedKib(one) > 0)
 }
 
 /** Without a third replica, DRBD replaces the marks only by those of every block that was ever written. */
@@ -192,7 +192,9 @@ function isOnlyReplica(reading: RepairReading, rise: number): boolean {
   if (previous === undefined || hasDisk(previous, 'Inconsistent') || previous.resyncs !== resource.resyncs) return false
   // DRBD keeps showing a lost resync target as Inconsistent. Only its own agent knows whether the resync had ended.
   const isStillIncomplete = (now: Connection): boolean =>
-    [now, connectionTo(previous, now.peer)].every(isIncomplete) && reportOf(now.peer)?.ends[0]?.repair?.isIncomplete === true
+    [now, connectionTo(previous, now.peer)].every(isIncomplete) &&
+    !isNew(now.signals?.peerDiskRose, reading) &&
+    reportOf(now.peer)?.ends[0]?.repair?.isIncomplete === true
   return resource.connections.every((one) => !mayHaveServed(one, rise, reading) || isStillIncomplete(one))
 }
 
@@ -212,7 +214,9 @@ export function mayHaveServed(now: Connection, rise: number, reading: RepairRead
 }
 
 const isIncomplete = (one: Connection | undefined): boolean =>
-  one !== undefined && (hasDisk(one, 'Inconsistent') || hasDisk(one, 'Diskless'))
+  one !== undefined &&
+  one.volumes.length > 0 &&
+  one.volumes.every(({ peerDiskState }) => peerDiskState === 'Inconsistent' || peerDiskState === 'Diskless')
 
 /** The connection may be down again, so the peer's role is not checked. */
 const isWriterCandidate = (connection: Connection): boolean => isDisklessPeer(connection) || isWriterWithoutDisk(connection)

@@ -642,12 +642,12 @@ function changeDisk(mesh: Mesh, side: MeshSide, events: MeshEvents): void {
     const end = source && endTo(side, source.node)
     const back = source && endTo(source, side.node)
     if (end && abortsResync(mesh, side)) return closeWhileUp(mesh, side, end, events)
+    if (source && side.isCopyDue === true) signal(mesh, side, 'fullCopyBegan')
+    if (source && side.replacedInUse !== undefined) signal(mesh, side, side.replacedInUse)
     if (end && back && side.resyncsFrom !== end.peer) {
       signalOn(mesh, side, end, 'resyncedFrom')
       signalOn(mesh, source, back, 'resyncedTo')
     }
-    if (source && side.isCopyDue === true) signal(mesh, side, 'fullCopyBegan')
-    if (source && side.replacedInUse !== undefined) signal(mesh, side, side.replacedInUse)
     if (source) Object.assign(side, { isCopyDue: false, replacedInUse: undefined })
     if (side.resyncsFrom !== source?.node) mesh.changes += 1
     side.resyncsFrom = source?.node
