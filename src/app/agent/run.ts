@@ -1,5 +1,5 @@
 /** `roomfence agent`: creates the adapters, connects them to the protocol, and shuts down in order. */
-import type { BootId } from '../../consensus/protocol/ids.ts'
+import { type BootId, lifeOnHost } from '../../consensus/protocol/ids.ts'
 import { ApiProbe } from '../../consensus/wire/api-probe.ts'
 import { KeyError } from '../../consensus/wire/keys.ts'
 import type { Environment } from '../../domain/config/environment.ts'
@@ -38,7 +38,7 @@ import { Reporter } from './reporter.ts'
 import { type ControlOptions, controlSocket, handleRequest, startControl } from './requests/control.ts'
 import { type ConfigurationSource, ConfigurationTracker, rejectionText } from './state/configuration-source.ts'
 import type { OpenState } from './state/store.ts'
-import { lifeOnHost, takeState, takeStateOnHost } from './state/hand-over.ts'
+import { takeState, takeStateOnHost } from './state/hand-over.ts'
 import { createSubsystems, type Subsystems } from './subsystems.ts'
 
 const API_PROBE_EVERY_MS = 2_000

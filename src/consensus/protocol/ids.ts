@@ -17,3 +17,6 @@ export const clusterId = (id: string): ClusterId => id as ClusterId
 export const epoch = (number: number): Epoch => number as Epoch
 export const incarnation = (id: string): Incarnation => id as Incarnation
 export const bootId = (id: string): BootId => id as BootId
+
+/** The host agent uses its own boot id, so that the pod's agent does not mistake its permit for one under which pods ran. */
+export const lifeOnHost = (boot: BootId): BootId => bootId(`${boot}-host`)

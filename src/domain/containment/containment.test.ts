@@ -263,7 +263,7 @@ describe('containment by process group', () => {
 
 describe('a kill with DRBD', () => {
   const [primary] = parseStatus(readFileSync(join(import.meta.dirname, '../drbd/fixtures/frozen-primary.status-9.22.txt'), 'utf8'))
-  const drbdThat = (isObeying: boolean): { drbd: Drbd; commands: string[] } => {
+  const drbdThat = (isObeying: boolean) => {
     const commands: string[] = []
     let role: 'Primary' | 'Secondary' = 'Primary'
     const snapshot = (): DrbdSnapshot => ({
@@ -286,7 +286,7 @@ describe('a kill with DRBD', () => {
       },
       stop: () => undefined,
     }
-    return { drbd, commands }
+    return { drbd, commands, promote: () => void (role = 'Primary') }
   }
 
   test('demotes each Primary, and trusts only the role that it reads back', async () => {
@@ -298,6 +298,39 @@ describe('a kill with DRBD', () => {
     const stubborn = drbdThat(false)
     const result = await containmentOf({ drbd: stubborn.drbd, ...fewLooks() }).kill()
     expect(result).toMatchObject({ isVerified: false, unverified: [{ podUid: 'drbd', reason: expect.stringMatching(/is Primary after/) }] })
+  })
+
+  test('ends after an un-fence, so a new pod is only paused and its volume stays Primary', async () => {
+    const { drbd, commands, promote } = drbdThat(true)
+    const containment = containmentOf({ drbd })
+    await containment.kill()
+    await containment.pause(true)
+    promote()
+    const file = startPod(UID)
+    expect(await containment.pause()).toMatchObject({ isVerified: true })
+    await containment.resume(() => true)
+    await writes(file)
+    expect(commands).toEqual(['secondary-force'])
+  })
+
+  test('continues after an un-fence until it is verified, and after the next fence', async () => {
+    const stubborn = containmentOf({ drbd: drbdThat(false).drbd, ...fewLooks() })
+    await stubborn.kill()
+    await stubborn.pause(true)
+    const fencedAgain = containmentOf({ drbd: drbdThat(true).drbd })
+    await fencedAgain.pause(true)
+    await fencedAgain.kill()
+    expect([stubborn.state(), fencedAgain.state()]).toEqual(['killed', 'killed'])
+  })
+
+  test('reads DRBD again at a fence during the quarantine', async () => {
+    const { drbd, commands, promote } = drbdThat(true)
+    const containment = containmentOf({ drbd: { ...drbd, snapshot: () => ({ kind: 'unknown', reason: 'not read yet' }) } })
+    await containment.kill()
+    await containment.pause(true)
+    promote()
+    await containment.kill()
+    expect(commands).toEqual(['secondary-force', 'secondary-force'])
   })
 
   test('leaves DRBD alone in a pause', async () => {

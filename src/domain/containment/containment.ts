@@ -25,7 +25,7 @@ export interface Resumed {
   readonly recontained: ContainmentResult | undefined
 }
 
-/** Repeated calls share a result. A pause never weakens a kill, and a kill supersedes a pending pause. No call rejects. */
+/** Repeated calls share a result. A pause never weakens an unfinished kill, and a kill supersedes a pending pause. No call rejects. */
 export class Containment {
   readonly pods: Pods
   readonly #options: ContainmentOptions
@@ -35,6 +35,7 @@ export class Containment {
   readonly #watching = new AbortController()
   #pendingPasses = 0
   #state: ContainmentState = 'free'
+  #endsKill = false
   /** Counts calls, so that superseded work can stop. */
   #latest = 0
   #underWay: { readonly wanted: ContainmentState; readonly result: Promise<ContainmentResult> } | undefined
@@ -53,11 +54,14 @@ export class Containment {
     return this.#state
   }
 
-  pause(): Promise<ContainmentResult> {
+  /** @param endsKill once the kill is verified again, later pods are only paused, and their volumes are not demoted */
+  pause(endsKill = false): Promise<ContainmentResult> {
+    this.#endsKill ||= endsKill
     return this.#contain(this.#state === 'killed' ? 'killed' : 'paused')
   }
 
   kill(): Promise<ContainmentResult> {
+    this.#endsKill = false
     return this.#contain('killed')
   }
 
@@ -98,8 +102,8 @@ export class Containment {
   }
 
   #contain(wanted: 'paused' | 'killed'): Promise<ContainmentResult> {
-    if (this.#underWay?.wanted === wanted) return this.#underWay.result
     this.#state = wanted
+    if (this.#underWay?.wanted === wanted) return this.#underWay.result
     const mine = ++this.#latest
     // The deadline includes the wait for earlier calls.
     const sinceMs = this.#options.nowMs()
@@ -110,15 +114,20 @@ export class Containment {
     return result
   }
 
-  #verify(wanted: 'paused' | 'killed', mine: number, sinceMs = this.#options.nowMs()): Promise<ContainmentResult> {
+  async #verify(wanted: 'paused' | 'killed', mine: number, sinceMs = this.#options.nowMs()): Promise<ContainmentResult> {
     const { nowMs, sleep, killTimeoutMs } = this.#options
     const isCurrent = (): boolean => this.#latest === mine
-    return verified(() => this.pods.contain(wanted, isCurrent), {
+    const result = await verified(() => this.pods.contain(wanted, isCurrent), {
       nowMs,
       sleep,
       untilMs: sinceMs + killTimeoutMs,
       isSuperseded: () => !isCurrent(),
     })
+    if (result.isVerified && wanted === 'killed' && this.#endsKill && isCurrent()) {
+      this.#state = 'paused'
+      this.pods.endKill()
+    }
+    return result
   }
 
   /** A pass starts only after the caller's turn of the event loop, so that a call right behind it can supersede it. */

@@ -76,10 +76,15 @@ export class Pods {
     return isCurrent() ? left : []
   }
 
+  /** The next kill must read DRBD again. */
+  endKill(): void {
+    this.#demotion = new Demotion(this.#options.drbd)
+  }
+
   async thaw(mayResume: () => boolean): ReturnType<typeof resumeAll> {
     this.isEmpty = false
     this.#writes.onResume()
-    this.#demotion = new Demotion(this.#options.drbd)
+    this.endKill()
     const late = this.#pendingPauses > 0 ? [{ podUid: 'node', reason: 'an earlier pause may still take effect' }] : []
     try {
       const found = await this.#host.workloads()

@@ -16,6 +16,7 @@ interface ToPeer {
  * - `resume-io`: thaws the whole resource. On a device that is not suspended it starts a new data generation, which can lose writes.
  * - `quorum-off` / `quorum-back`: turn DRBD's quorum off, and restore it.
  * - `quorum-policy`: sets `on-no-quorum` to `io-error`. While quorum is off, that fails no request, and a diskless writer starts every data generation.
+ * - `promote-off` / `promote-on`: whether opening the device makes it Primary. If not, the open fails.
  * - `secondary-force`: demotes. It acknowledges the writes that are in flight, so the workloads must be paused first. Later writes fail.
  * - `copy-marked` / `copy-all`: overwrites the peer's marked blocks, or all of them, with those of this replica.
  * - `pause-resync` / `resume-resync`: whether this replica and that peer may resync each other. Writes are not affected.
@@ -26,7 +27,7 @@ interface ToPeer {
 export type DrbdCommand =
   | ({ readonly kind: 'disconnect-force' } & ToPeer)
   | ({ readonly kind: 'disconnect' } & ToPeer)
-  | { readonly kind: 'take' | 'release' | 'quorum-policy'; readonly resource: string }
+  | { readonly kind: 'take' | 'release' | 'quorum-policy' | 'promote-off' | 'promote-on'; readonly resource: string }
   | { readonly kind: 'prefer-remote' | 'prefer-local'; readonly resource: string; readonly minors: readonly number[] }
   | { readonly kind: 'new-generation'; readonly resource: string; readonly minors: readonly number[] }
   | ({ readonly kind: 'unlock' } & ToPeer)
@@ -86,6 +87,9 @@ export function commandLine(command: DrbdCommand): readonly string[] {
       return ['resource-options', command.resource, `--quorum=${command.former}`]
     case 'quorum-policy':
       return ['resource-options', command.resource, '--on-no-quorum=io-error']
+    case 'promote-off':
+    case 'promote-on':
+      return ['resource-options', command.resource, `--auto-promote=${command.kind === 'promote-on' ? 'yes' : 'no'}`]
     case 'secondary-force':
     default:
       return ['secondary', '--force', command.resource]

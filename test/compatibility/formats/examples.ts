@@ -243,6 +243,7 @@ const volume: Full<SavedVolume> = {
   unread: peers,
   paused: peers,
   prefersRemote: true,
+  isPromoteOff: true,
   goneDays: 3,
 }
 

@@ -1,6 +1,6 @@
 /** Applies the protocol's containment level and reports the result. Adapter shell. */
 import type { ContainmentLevel } from '../../../consensus/protocol/process.ts'
-import { hasPermit } from '../../../consensus/protocol/running.ts'
+import { hasPermit, isKilling } from '../../../consensus/protocol/running.ts'
 import type { Containment, ContainmentOptions } from '../../../domain/containment/containment.ts'
 import { type ContainmentResult, isUnmounting } from '../../../domain/containment/verification.ts'
 import type { Env } from '../../../domain/env.ts'
@@ -56,7 +56,7 @@ export class Containing {
   }
 
   contain(level: ContainmentLevel): void {
-    const { configuration, metrics, log, feed } = this.#env
+    const { configuration, metrics, log, feed, state } = this.#env
     if (configuration.isDryRun) return
     metrics.containment.reset()
     metrics.containment.set({ level }, 1)
@@ -64,7 +64,7 @@ export class Containing {
     const done =
       level === 'kill'
         ? Promise.all([this.containment.kill(), this.#ports.distrustReplicas()]).then(([killed]) => killed)
-        : this.containment.pause()
+        : this.containment.pause(!isKilling(state()))
     void done.then(
       (result) => {
         if (result.isSuperseded) return

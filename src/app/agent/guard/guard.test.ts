@@ -1,5 +1,6 @@
 /** The guard of one node: what it says of its containment, also when that came true late. */
 import { execFileSync, spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { closeSync, constants, mkdirSync, mkdtempSync, openSync, readFileSync, readSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -346,6 +347,35 @@ test.each([
   fed.length = 0
   guard.contain('kill')
   await vi.waitFor(() => expect(fed[0]).toBe(isVerified), { timeout: 10_000 })
+})
+
+test.each([
+  ['pauses it once the node is un-fenced', first, 'SIGTERM'],
+  ['kills it while the node is fenced', fencing(first, 'b1', 'b2'), 'SIGKILL'],
+])('if a pod starts after a kill and a pause, the guard %s', async (_, membership, signal) => {
+  const directory = createDirectory()
+  const made = agent('b1', { durable: { membership } })
+  const verified: string[] = []
+  const guard = createGuard({
+    configuration: configurationOf(directory, { kind: 'none' }),
+    state: () => made.state,
+    feed: (input: Input) => void (input.kind === 'contained' && input.isVerified && verified.push(input.level)),
+  })
+  const contain = async (level: 'kill' | 'pause') => {
+    verified.length = 0
+    guard.contain(level)
+    await vi.waitFor(() => expect(verified).toContain(level), { timeout: 30_000 })
+  }
+  await contain('kill')
+  await contain('pause')
+  const child = spawn('sleep', ['60'], { detached: true, stdio: 'ignore' })
+  endings.push(() => child.kill('SIGKILL'))
+  const ended = once(child, 'exit')
+  createPod(directory, String(child.pid))
+  await contain('pause')
+  child.kill('SIGTERM')
+  child.kill('SIGCONT')
+  expect(await ended).toEqual([null, signal])
 })
 
 describe('a kill that could not be verified in time', () => {

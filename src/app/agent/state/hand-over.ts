@@ -1,5 +1,5 @@
 /** Hands the state directory from the host agent to the pod's agent (docs/protocol/containment.md, "The host agent"). */
-import { bootId, type BootId, nodeId } from '../../../consensus/protocol/ids.ts'
+import { type BootId, lifeOnHost, nodeId } from '../../../consensus/protocol/ids.ts'
 import { memberOf } from '../../../consensus/protocol/membership.ts'
 import type { Configuration } from '../../../domain/config/schema.ts'
 import { DurableError } from '../../../lib/disk/state-file.ts'
@@ -27,9 +27,6 @@ export async function takeState({ stateDirectory }: Pick<Configuration, 'stateDi
 
 /** The host agent has nothing to do here. */
 export class NotNeeded extends Error {}
-
-/** The host agent uses its own boot id, so that the pod's agent does not mistake its permit for one under which pods ran. */
-export const lifeOnHost = (boot: BootId): BootId => bootId(`${boot}-host`)
 
 /**
  * For the host agent. `giveWay` is called when another agent tries the lock. Throws NotNeeded if the pod's agent runs or has had a permit

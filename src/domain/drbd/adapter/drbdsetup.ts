@@ -107,6 +107,8 @@ const NEEDS_OPTIONS: ReadonlySet<DrbdCommand['kind']> = new Set([
   'quorum-off',
   'quorum-back',
   'quorum-policy',
+  'promote-off',
+  'promote-on',
   'reads-off',
   'reads-on',
   'prefer-remote',

@@ -36,6 +36,7 @@ export interface ShownResource {
   readonly quorum: string | undefined
   /** `suspend-io` or `io-error`. It matters even with quorum off (../volume/kept-generation.ts). */
   readonly onNoQuorum?: string | undefined
+  readonly autoPromote?: boolean
   /** `read-balancing` is `prefer-remote` for each local disk. Absent without a disk. */
   readonly prefersRemote?: boolean
   readonly connections: readonly ShownConnection[]
@@ -52,6 +53,7 @@ export function parseShow(text: string): readonly ShownResource[] {
       onSuspendedPrimaryOutdated: options && optionalText(options, 'on-suspended-primary-outdated'),
       quorum: options && optionalText(options, 'quorum'),
       onNoQuorum: options && optionalText(options, 'on-no-quorum'),
+      ...(options?.has('auto-promote') === true && { autoPromote: options.boolean('auto-promote') }),
       ...readBalancing(json.has('_this_host') ? json.object('_this_host').objects('volumes') : []),
       connections: connections.toSorted((a, b) => a.peerNodeId - b.peerNodeId),
     }

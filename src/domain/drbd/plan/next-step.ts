@@ -6,7 +6,7 @@ import { isFree, type NextStep } from '../commands.ts'
 import { targetState } from './connections.ts'
 import type { KnownDrbd } from '../adapter/drbdsetup.ts'
 import { planStayer } from './leaving.ts'
-import { planLoser } from './loser.ts'
+import { planAutoPromote, planLoser } from './loser.ts'
 import { type Connection, hasDisk, isConnectedUpToDate, isConsistent, isDiskless, isDisklessPeer, named, type Resource } from '../model.ts'
 import {
   mayLoseMore,
@@ -47,7 +47,16 @@ export function nextStep(facts: PlanFacts, snapshot: KnownDrbd, resource: Resour
   const expected = resource.connections.filter((one) => isOnItsWay(one, facts.tried)).map(({ peer }) => peer)
   const returning = new Set([...expected, ...(admitted === undefined ? [] : [admitted]), ...facts.ordered])
   const pause = planPause(view, copies && saved.suspicion?.kind, [...returning].filter(isReturning))
-  const first = reads ?? (admitted === undefined || facts.hasFailed ? undefined : pause)
+  const { target, level, isVerified } = state.process.containment
+  const promotion = planAutoPromote({
+    resource,
+    shown: view.shown,
+    isFenced: isFenced && !state.brakes.isDryRun,
+    isDemoting: target !== 'none' && !(target === 'pause' && level === 'pause' && isVerified),
+    isOff: saved.isPromoteOff === true,
+    survivorReport: (peer) => (state.epoch.fences.has(peer as NodeId) ? undefined : reportOn(facts, membership, resource.name, peer)),
+  })
+  const first = reads ?? (facts.hasFailed ? undefined : promotion) ?? (admitted === undefined || facts.hasFailed ? undefined : pause)
   // Only the cut of a fenced peer is more urgent.
   if (step.kind === 'run' && (!first || step.command.kind === 'disconnect-force')) return step
   const mayConnect = (connection: Connection): boolean => mayRetry(facts, membership, resource, connection)
@@ -67,7 +76,8 @@ export function nextStep(facts: PlanFacts, snapshot: KnownDrbd, resource: Resour
     // Without freeze mode, the VM writes while the takeover still waits.
     planGenerationCheck(generation, facts.checkedPeers, (peer) => state.epoch.fences.has(peer as NodeId)) ??
     (isFenced || state.brakes.isDryRun ? undefined : planQuorumPolicy(generation)) ??
-    planBitmapUuid(resource, facts.dueBitmapUuid())
+    planBitmapUuid(resource, facts.dueBitmapUuid()) ??
+    promotion
   return repair ? { ...repair, isFree: isFree(step) } : step
 }
 

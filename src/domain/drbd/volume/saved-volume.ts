@@ -70,6 +70,8 @@ export interface SavedVolume extends Accusations, UnsavedMarks {
   readonly unread?: ReadonlySet<string> | undefined
   /** This agent has made the replica read from its peers. */
   readonly prefersRemote?: true | undefined
+  /** This agent has turned `auto-promote` off. */
+  readonly isPromoteOff?: true | undefined
   /** Peers with which this agent has paused resyncs. */
   readonly paused?: ReadonlySet<string> | undefined
   /** Set once DRBD no longer lists the volume: for how many days. */
@@ -131,6 +133,7 @@ export function beforeCommand(saved: SavedVolume, command: DrbdCommand): Change 
   if (command.kind === 'reads-off') return unread?.has(command.peer) ? undefined : { unread: withPeer(unread, command.peer) }
   if (command.kind === 'pause-resync') return paused?.has(command.peer) ? undefined : { paused: withPeer(paused, command.peer) }
   if (command.kind === 'prefer-remote') return saved.prefersRemote ? undefined : { prefersRemote: true }
+  if (command.kind === 'promote-off') return saved.isPromoteOff ? undefined : { isPromoteOff: true }
   if (command.kind === 'quorum-off') return { formerQuorum: command.former }
   if (command.kind === 'take' || command.kind === 'new-generation') return { isTaken: true }
   if (command.kind === 'disconnect') return { left: withPeer(left, command.peer) }
@@ -141,7 +144,8 @@ export function beforeCommand(saved: SavedVolume, command: DrbdCommand): Change 
 }
 
 /** Without its record, the next process would never turn that protection back on. */
-export function lacksRecord({ unlocked, unread, paused, formerQuorum }: SavedVolume, command: DrbdCommand): boolean {
+export function lacksRecord({ unlocked, unread, paused, formerQuorum, isPromoteOff }: SavedVolume, command: DrbdCommand): boolean {
+  if (command.kind === 'promote-off') return !isPromoteOff
   if (command.kind === 'unlock') return !unlocked.has(command.peer)
   if (command.kind === 'pause-resync') return !paused?.has(command.peer)
   return command.kind === 'reads-off' ? !unread?.has(command.peer) : command.kind === 'quorum-off' && formerQuorum === undefined
@@ -152,6 +156,7 @@ export function afterCommand({ touched, unlocked, left, unread, paused, unsavedM
   if (command.kind === 'resume-resync') return paused && { paused: withoutPeers(paused, [command.peer]) }
   if (command.kind === 'reads-on') return unread && { unread: withoutPeers(unread, [command.peer]) }
   if (command.kind === 'prefer-local') return { prefersRemote: undefined }
+  if (command.kind === 'promote-on') return { isPromoteOff: undefined }
   if (command.kind === 'quorum-back') return { formerQuorum: undefined }
   if (command.kind === 'release' || command.kind === 'new-generation') return { isTaken: false }
   if (command.kind === 'connect') return left && { left: withoutPeers(left, [command.peer]) }

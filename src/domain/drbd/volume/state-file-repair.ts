@@ -37,6 +37,7 @@ export function repairAsJson(saved: SavedVolume): object | undefined {
     unread: listOf(saved.unread),
     paused: listOf(saved.paused),
     prefersRemote: saved.prefersRemote,
+    isPromoteOff: saved.isPromoteOff,
   }
   return Object.values(fields).some((value) => value !== undefined) ? fields : undefined
 }
@@ -66,8 +67,11 @@ export function withGaps(
   return marked
 }
 
-/** @param file the whole state file */
-export function repairOf(saved: SavedVolume, file: Fields, name: string, isSameBoot: boolean): SavedVolume {
+/**
+ * @param file the whole state file
+ * @param hasSameKernel also true after a hand-over between the host agent and the pod's agent
+ */
+export function repairOf(saved: SavedVolume, file: Fields, name: string, isSameBoot: boolean, hasSameKernel: boolean): SavedVolume {
   const ends = Object.entries(fieldsOf(fieldsOf(file['ends'] ?? {}, 'ends')[name] ?? {}, `ends.${name}`))
   const peersWith = (holds: (end: Fields) => boolean): readonly string[] =>
     ends.flatMap(([peer, end]) => (holds(fieldsOf(end, 'ends')) ? [peer] : []))
@@ -120,9 +124,10 @@ export function repairOf(saved: SavedVolume, file: Fields, name: string, isSameB
       ...(overwritten && { overwritten: [...overwritten] }),
     },
     // A reboot restores every option.
-    unread: isSameBoot ? setOf(stored['unread']) : undefined,
-    prefersRemote: isSameBoot && stored['prefersRemote'] === true ? true : undefined,
-    paused: isSameBoot ? setOf(stored['paused']) : undefined,
+    unread: hasSameKernel ? setOf(stored['unread']) : undefined,
+    prefersRemote: hasSameKernel && stored['prefersRemote'] === true ? true : undefined,
+    isPromoteOff: hasSameKernel && stored['isPromoteOff'] === true ? true : undefined,
+    paused: hasSameKernel ? setOf(stored['paused']) : undefined,
   }
   return { ...saved, ...Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined)) }
 }

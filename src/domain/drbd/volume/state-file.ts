@@ -1,5 +1,5 @@
 /** The persisted state of this node's replicas. Fields that earlier versions did not write have defaults. */
-import type { BootId } from '../../../consensus/protocol/ids.ts'
+import { type BootId, lifeOnHost } from '../../../consensus/protocol/ids.ts'
 import { fieldsOf, textField, wholeField } from '../../../lib/disk/state-file.ts'
 import type { FrozenWriter } from './frozen-writers.ts'
 import { isConfirmed, isTrusted, type PeerMemory, type ReplicaMemory } from './memory.ts'
@@ -97,6 +97,8 @@ export function parseKeptReplicas(value: unknown, boot: Boot): KeptReplicas {
   const fields = fieldsOf(value, 'replicas')
   // Earlier versions wrote no boot ID. An upgrade needs no reboot, so this boot is assumed.
   const zeroMs = fields['bootId'] === undefined || fields['bootId'] === boot.id ? boot.zeroMs : undefined
+  const hasSameKernel =
+    zeroMs !== undefined || boot.id === lifeOnHost(fields['bootId'] as BootId) || fields['bootId'] === lifeOnHost(boot.id)
   const ends = fieldsOf(fields['ends'] ?? {}, 'ends')
   const memory = new Map<string, ReplicaMemory>()
   for (const [resource, peers] of Object.entries(fieldsOf(fields['memory'], 'memory'))) {
@@ -120,7 +122,7 @@ export function parseKeptReplicas(value: unknown, boot: Boot): KeptReplicas {
   put('formerQuorum', quorumOf(fields['quorum']))
   put('goneDays', numbersOf(fields['goneDays'] ?? {}, 'goneDays'))
   for (const name of new Set([...Object.keys(ends), ...Object.keys(fieldsOf(fields['repair'] ?? {}, 'repair'))]))
-    volumes.set(name, repairOf(volumes.get(name) ?? NEW_VOLUME, fields, name, zeroMs !== undefined))
+    volumes.set(name, repairOf(volumes.get(name) ?? NEW_VOLUME, fields, name, zeroMs !== undefined, hasSameKernel))
   // A reboot demotes every device, and reconnects everything.
   if (zeroMs === undefined) return { volumes, acked: new Map() }
   put('isTaken', Array.isArray(fields['taken']) ? fields['taken'].map((name) => [String(name), true] as const) : [])

@@ -208,6 +208,7 @@ const shownOf = (world: World, mesh: Mesh, side: MeshSide): ShownResource => ({
   quorum: side.hasQuorumOption ? 'majority' : 'off',
   // The option matters only in the model that has the fault.
   ...(mesh.hasReconnectRaces === true && { onNoQuorum: side.failsWithoutQuorum === true ? 'io-error' : 'suspend-io' }),
+  autoPromote: side.isPromoteOff !== true,
   ...(side.disk !== 'Diskless' && { prefersRemote: side.prefersRemote === true }),
   connections: side.ends.map(({ peer, isLocked, isUnread }) => ({
     peer: nameOf(world, peer),

@@ -2,6 +2,7 @@
 import type { GuardHost } from '../../../app/agent/guard/guard-host.ts'
 import { type GuardPeers, PodGuard } from '../../../app/agent/guard/guard.ts'
 import type { ContainmentLevel } from '../../../consensus/protocol/process.ts'
+import { isKilling } from '../../../consensus/protocol/running.ts'
 import type { Env } from '../../../domain/env.ts'
 import { checkKillOrder, watchResetOrder } from '../observer/kills.ts'
 import { checkPause } from '../observer/outage.ts'
@@ -39,7 +40,12 @@ export class ObservedGuard extends PodGuard {
   /** The tick may have stalled or ended the process. */
   override review(): void {
     const { world, node, isAlive } = this.#process
-    if (isAlive() && node.stoppedUntilMs <= world.timeline.nowMs) super.review()
+    if (!isAlive() || node.stoppedUntilMs > world.timeline.nowMs) return
+    super.review()
+    // A verified pause after the un-fence has ended the kill, so pods can start again.
+    const { target, level, isVerified } = node.state?.process.containment ?? {}
+    if (node.guard === 'kill' && target === 'pause' && level === 'pause' && isVerified === true && node.state && !isKilling(node.state))
+      node.guard = 'pause'
   }
 }
 

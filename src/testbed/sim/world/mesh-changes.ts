@@ -97,6 +97,10 @@ export function runMeshCommand(mesh: Mesh, side: MeshSide, command: DrbdCommand,
     case 'quorum-back':
       side.hasQuorumOption = command.kind === 'quorum-back'
       return true
+    case 'promote-off':
+    case 'promote-on':
+      side.isPromoteOff = command.kind === 'promote-off'
+      return true
     case 'quorum-policy':
       side.failsWithoutQuorum = true
       return true
@@ -214,7 +218,7 @@ function setAsConfigured(mesh: Mesh, side: MeshSide): void {
     end.isUnread = false
   }
   side.hasQuorumOption = mesh.hasQuorum
-  side.prefersRemote = side.failsWithoutQuorum = false
+  side.prefersRemote = side.failsWithoutQuorum = side.isPromoteOff = false
 }
 
 /** `drbdadm adjust`, which LINSTOR may run at any time. It restores the configured connections and options. */

@@ -173,6 +173,8 @@ export interface MeshSide {
   staleTwoPrimaries?: boolean | undefined
   /** `read-balancing=prefer-remote`. */
   prefersRemote?: boolean
+  /** `auto-promote=no`. */
+  isPromoteOff?: boolean
   hasQuorumOption: boolean
   /** Its agent has set `on-no-quorum=io-error`. */
   failsWithoutQuorum?: boolean
@@ -460,7 +462,7 @@ export const staysConsistent = (side: MeshSide | undefined): boolean =>
 /** Whether DRBD allows opening the volume for writing. */
 export function mayOpenMesh(mesh: Mesh, node: number): boolean {
   const side = meshSideOn(mesh, node)
-  if (!side?.isUp || side.isAsking || !hasQuorum(mesh, side)) return false
+  if (!side?.isUp || side.isAsking || side.isPromoteOff === true || !hasQuorum(mesh, side)) return false
   if (staysConsistent(side.disk === 'UpToDate' ? side : feedOf(mesh, side))) return false
   if (side.ends.some((end) => end.connection !== 'Connected' && end.isLocked && !end.isPeerOutdated)) return false
   // DRBD promotes a Consistent disk only by giving up a peer that is away.

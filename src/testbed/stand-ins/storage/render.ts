@@ -265,7 +265,7 @@ export function statusText(resource: Resource): string {
   ].join('\n')
 }
 
-/** One element of `show --json`; the defaults that roomfence looks at are always shown. */
+/** One element of `show --json`, with the defaults of the options that this stand-in has. */
 export function showObject(resource: Resource): unknown {
   const { config } = resource
   const { nodeId, minor } = config
@@ -273,7 +273,6 @@ export function showObject(resource: Resource): unknown {
     resource: config.name,
     options: {
       'on-no-data-accessible': 'io-error',
-      'auto-promote': true,
       quorum: resource.state().quorum,
       'on-suspended-primary-outdated': config.onSuspendedPrimaryOutdated,
     },

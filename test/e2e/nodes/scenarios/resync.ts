@@ -2,12 +2,13 @@
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { stretched } from '../../../support/timing.ts'
+import type { Machine } from '../lab/machines.ts'
 import type { Lab } from '../lab/real-nodes.ts'
 import { inSatellite } from '../piraeus/linstor-volumes.ts'
 import { withTimeline } from '../piraeus/timeline.ts'
 import { prepareDiskless } from './diskless.ts'
 import { powerOffRoom, timedFailOver } from './drbd.ts'
-import { agentPage, inSeconds, machinesIn, type NodeScenario, writingRuns } from './state.ts'
+import { agentPage, inSeconds, machinesIn, mayRun, type NodeScenario, taintKeysOf, writingRuns } from './state.ts'
 import { unfenceAll, untilSchedulable } from './steps.ts'
 
 const RESOURCE = 'pvc-file'
@@ -40,6 +41,29 @@ async function loseTarget(lab: Lab): Promise<string> {
   return `${result}; ${await unfenceAll(lab, machinesIn(lab, b2.room))}`
 }
 
+/**
+ * The kubelet checks and mounts the blocked pod's volume at times of its own, so this test opens it too. That must fail while the node is
+ * fenced, and last in its quarantine. A demotion could interrupt fsck.
+ */
+async function returnWithBlockedPod(lab: Lab, a1: Machine): Promise<string> {
+  const onA1 = (script: string): Promise<string> => inSatellite(a1, `sh -c '${script}' 2>&1 || true`).catch(() => '')
+  const roleWhileOpen = (): Promise<string> => onA1(`exec 3<>/dev/drbd$(drbdadm sh-minor ${RESOURCE}); sleep 2; drbdsetup role ${RESOURCE}`)
+  await inSatellite(lab.machine('b1'), `drbdadm pause-sync ${RESOURCE}:a1`)
+  a1.powerOn()
+  await lab.until('a1 is the source of the resync again', async () => (await onA1(`drbdsetup status ${RESOURCE}`)).includes('PausedSyncS'))
+  await sleep(stretched(REPORTED_MS))
+  assert.match(await roleWhileOpen(), /Read-only file system/)
+  const openInQuarantine = async (): Promise<void> => {
+    await lab.until('a1 has no taint', async () => (await taintKeysOf(lab, a1)).length === 0)
+    await sleep(stretched(REPORTED_MS))
+    assert.deepEqual([(await roleWhileOpen()).trim(), await mayRun(a1)], ['Primary', false])
+  }
+  const [unfenced] = await Promise.all([unfenceAll(lab, [a1]), openInQuarantine()])
+  assert.doesNotMatch(await a1.shell('dmesg'), /Failing IOs/)
+  await inSatellite(lab.machine('b1'), `drbdadm resume-sync ${RESOURCE}:a1`)
+  return unfenced
+}
+
 /** Room B then returns, and room A is lost before the resync has ended. Only the guest of that volume stays down, until a1 returns. */
 export const lossesDuringResync: NodeScenario = {
   name: 'drbd-losses-during-resync',
@@ -60,7 +84,7 @@ export const lossesDuringResync: NodeScenario = {
       restarted().map(({ vm }) => vm),
       ['block'],
     )
-    const unfenced = await unfenceAll(lab, [a1])
+    const unfenced = await returnWithBlockedPod(lab, a1)
     await lab.until('both guests write', () => restarted().length === 2)
     return `room B: ${first}; room A: the block guest writes again after ${inSeconds(tookMs)}; ${unfenced}`
   },
