@@ -133,6 +133,21 @@ test('a late event of a disconnect needs no reading of the options', async () =>
   expect(calls().filter((call) => call.startsWith('show'))).toHaveLength(1)
 })
 
+test('a late event of a disconnect needs no reading of the options while the next command runs', async () => {
+  const prelude = '[ $1 = disconnect ] && exec mv "cut/$2" status; [ $1 = resume-io ] && until [ -e go ]; do sleep 0.02; done'
+  const { folder, volumes, drbd, calls, name } = await start({ prelude })
+  const losses = () => named((drbd.snapshot() as KnownDrbd).resources, name)?.connections[0]?.losses
+  volumes.losePeer([name])
+  await until(() => expect(losses()).toBe(1))
+  await drbd.execute({ kind: 'disconnect-force', resource: name, peer: 'b1', peerNodeId: 1 })
+  const resumed = drbd.execute({ kind: 'resume-io', resource: name, minor: 1_000 })
+  appendFileSync(join(folder, 'events'), `change connection name:${name} peer-node-id:1 connection:StandAlone\n`)
+  await until(() => expect(losses()).toBe(2))
+  writeFileSync(join(folder, 'go'), '')
+  await resumed
+  expect(calls().filter((call) => call.startsWith('show'))).toHaveLength(1)
+})
+
 test('everything is read if a resource is gone, or if many change at once', async () => {
   const { volumes, drbd, calls, name } = await start()
   volumes.remove(name)

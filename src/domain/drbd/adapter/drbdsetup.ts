@@ -315,7 +315,9 @@ export class LocalDrbd implements Drbd {
   #needsOptions(wanted: Wanted, before: KnownDrbd, resource: Resource): boolean {
     const known = named(before.resources, resource.name)
     if (known === undefined || wanted.options.has(resource.name) || avoidsReplica(resource, named(before.shown, resource.name))) return true
-    return !isSameSetting(resource, known) && !isSameSetting(resource, expectedAfter(this.#commands.get(resource.name), known, resource))
+    const isExpected = (command?: DrbdCommand): boolean => isSameSetting(resource, expectedAfter(command, known, resource))
+    // A running command may not have taken effect yet.
+    return !isSameSetting(resource, known) && !isExpected() && !isExpected(this.#commands.get(resource.name))
   }
 
   /** Reads the options of the resources that changed. @returns undefined if a complete reading is needed, or cheaper. */
