@@ -313,6 +313,18 @@ describe('a kill with DRBD', () => {
     expect(commands).toEqual(['secondary-force'])
   })
 
+  test('continues in the quarantine for a pod that serves storage, which a pause would leave open', async () => {
+    const containment = containmentOf({ isServing: (podUid) => podUid === UID })
+    await containment.kill()
+    await containment.pause(true)
+    startPod(UID)
+    await vi.waitFor(async () => expect(await containment.pause()).toMatchObject({ isVerified: true }), { timeout: 10_000 })
+    await containment.resume(() => true)
+    startPod(UID)
+    await containment.pause()
+    expect(await containment.pods.alive()).toEqual([UID])
+  })
+
   test('continues after an un-fence until it is verified, and after the next fence', async () => {
     const stubborn = containmentOf({ drbd: drbdThat(false).drbd, ...fewLooks() })
     await stubborn.kill()

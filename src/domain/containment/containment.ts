@@ -117,7 +117,9 @@ export class Containment {
   async #verify(wanted: 'paused' | 'killed', mine: number, sinceMs = this.#options.nowMs()): Promise<ContainmentResult> {
     const { nowMs, sleep, killTimeoutMs } = this.#options
     const isCurrent = (): boolean => this.#latest === mine
-    const result = await verified(() => this.pods.contain(wanted, isCurrent), {
+    // A check that has timed out can continue after the kill has ended.
+    const isWanted = (): boolean => isCurrent() && this.#state === wanted
+    const result = await verified(() => this.pods.contain(wanted, isWanted), {
       nowMs,
       sleep,
       untilMs: sinceMs + killTimeoutMs,

@@ -79,6 +79,14 @@ test.each([
   expect(pods.areVmsOnDrbd).toBe(isOnDrbd)
 })
 
+test('a kill that was superseded during its pause kills nothing', async () => {
+  let isCurrent = true
+  const kill = vi.fn<() => Promise<void>>()
+  const control = Object.assign(new ProcessGroupControl(), { pause: async () => void (isCurrent = false), kill })
+  await nodeWith([LAUNCHER], undefined, {}, control).contain('killed', () => isCurrent)
+  expect(kill).not.toHaveBeenCalled()
+})
+
 test('a resume must be repeated if an earlier pause has not ended', async () => {
   const [began, ended] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
   const pause = () => Promise.resolve(began.resolve()).then(() => ended.promise)

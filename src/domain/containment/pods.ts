@@ -38,6 +38,7 @@ export class Pods {
   readonly #options: PodsOptions
   readonly #writes: KernelWrites
   #demotion: Demotion
+  #hasKillEnded = false
   #notices = 0
   /** A pause continues after its deadline. */
   #pendingPauses = 0
@@ -69,6 +70,13 @@ export class Pods {
       const blind = await this.#host.whyBlind()
       return blind === undefined ? contained : [...contained, { podUid: 'node', reason: blind }]
     }
+    if (!isCurrent()) return []
+    // A paused pod that serves storage keeps it open, which would reset the node. `judge` reports one that does not end.
+    if (wanted === 'paused' && this.#hasKillEnded)
+      await killAll(
+        this.#control,
+        found.filter(({ isServing }) => isServing),
+      )
     const killing = wanted === 'killed' && Promise.all([killAll(this.#control, found), this.#demotion.run()]).then((both) => both.flat())
     if (killing && (await isSlow(killing, this.#options.sleep)) && (await judge(paused)).length === 0 && isCurrent())
       this.#options.onPausedForKill?.()
@@ -76,15 +84,17 @@ export class Pods {
     return isCurrent() ? left : []
   }
 
-  /** The next kill must read DRBD again. */
+  /** Until the thaw, a pause still kills pods that serve storage. The next kill must read DRBD again. */
   endKill(): void {
+    this.#hasKillEnded = true
     this.#demotion = new Demotion(this.#options.drbd)
   }
 
   async thaw(mayResume: () => boolean): ReturnType<typeof resumeAll> {
     this.isEmpty = false
     this.#writes.onResume()
-    this.endKill()
+    this.#hasKillEnded = false
+    this.#demotion = new Demotion(this.#options.drbd)
     const late = this.#pendingPauses > 0 ? [{ podUid: 'node', reason: 'an earlier pause may still take effect' }] : []
     try {
       const found = await this.#host.workloads()

@@ -13,6 +13,8 @@ export interface Workload {
   readonly directory: string
   /** Where the kubelet mounts or links its shared volumes. */
   readonly volumePaths: readonly string[]
+  /** It writes shared storage through the node's devices. */
+  readonly isServing?: true
 }
 
 /** Plugins whose volumes no other node can write. Every unknown plugin counts as shared. */
@@ -62,12 +64,9 @@ export class WorkloadFinder {
     ])
     if (!this.#knownByName.has(podUid) && (await isOfStatefulSet(directory, podUid))) this.#knownByName.add(podUid)
     const volumePaths = [...mounted, ...devices]
-    return volumePaths.length > 0 ||
-      this.#options.isServing?.(podUid) === true ||
-      this.#knownByName.has(podUid) ||
-      (await isLauncher(directory))
-      ? { podUid, directory, volumePaths }
-      : undefined
+    const workload = { podUid, directory, volumePaths }
+    if (this.#options.isServing?.(podUid) === true) return { ...workload, isServing: true }
+    return volumePaths.length > 0 || this.#knownByName.has(podUid) || (await isLauncher(directory)) ? workload : undefined
   }
 
   /** Lists the directories of a pod's shared volumes. */
