@@ -85,9 +85,9 @@ test('a diskless peer is still known as diskless after a restart', () => {
   expect(savedIn(fileOf({ ...NEW_VOLUME, memory: remembered(['a2'], { isClient: true }) })).memory?.get('a2')?.isClient).toBe(true)
 })
 
-test('changed options are remembered after a hand-over to or from the host agent, but not after a reboot', () => {
-  const options = { unread: new Set(['a1']), paused: new Set(['a1']), prefersRemote: true, isPromoteOff: true } as const
+test('changed options and a promotion are remembered after a hand-over to or from the host agent, but not after a reboot', () => {
+  const options = { unread: new Set(['a1']), paused: new Set(['a1']), prefersRemote: true, isPromoteOff: true, isTaken: true } as const
   const file = fileOf({ ...known, ...options }) as File
   expect([savedIn(file, '1-host'), savedIn({ ...file, bootId: '1-host' })]).toMatchObject([options, options])
-  expect(Object.keys(savedIn(file, '2-host')).filter((key) => key in options)).toEqual([])
+  expect(Object.keys(options).filter((key) => savedIn(file, '2-host')[key])).toEqual([])
 })

@@ -124,8 +124,8 @@ export function parseKeptReplicas(value: unknown, boot: Boot): KeptReplicas {
   for (const name of new Set([...Object.keys(ends), ...Object.keys(fieldsOf(fields['repair'] ?? {}, 'repair'))]))
     volumes.set(name, repairOf(volumes.get(name) ?? NEW_VOLUME, fields, name, zeroMs !== undefined, hasSameKernel))
   // A reboot demotes every device, and reconnects everything.
+  if (hasSameKernel) put('isTaken', Array.isArray(fields['taken']) ? fields['taken'].map((name) => [String(name), true] as const) : [])
   if (zeroMs === undefined) return { volumes, acked: new Map() }
-  put('isTaken', Array.isArray(fields['taken']) ? fields['taken'].map((name) => [String(name), true] as const) : [])
   put('left', setsOf(fields['left'] ?? {}, 'left'))
   for (const [name, fences] of epochsOfPeers(fields['admitted'], 'admitted'))
     put('admissions', [[name, new Map([...fences].map(([peer, fence]) => [peer, { fence }]))]])
