@@ -54,7 +54,7 @@ export function planFactsOf(membership: Membership, saved: SavedVolume, ...leavi
     copies: undefined,
     isKilled: false,
     hasFirewall: false,
-    hasFailed: false,
+    failed: undefined,
     isProvedByStorage: () => false,
     isInUse: () => false,
   }

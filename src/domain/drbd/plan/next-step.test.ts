@@ -45,6 +45,13 @@ describe('a peer that shuts down', () => {
   })
 })
 
+test('turning auto-promote on and another command take turns while either fails', () => {
+  const unlocked = beforeCommand(kept, { kind: 'unlock', resource: 'vm-03', peer: 'b2', peerNodeId: 2 })
+  const facts = planFactsOf(first, { ...kept, ...unlocked, isPromoteOff: true })
+  const stepAfter = (failed) => planned({ ...facts, failed }, { ...writer, role: 'Secondary' }, 'b2').split(' ')[0]
+  expect([undefined, 'relock', 'promote-on'].map(stepAfter)).toEqual(['resource-options', 'resource-options', 'net-options'])
+})
+
 const connections = writer.connections.map((one) => (one.peer === 'b2' ? { ...one, connectionState: 'Connecting' as const } : one))
 const frozen = { ...writer, connections, suspended: { ...writer.suspended, fencing: true } }
 
@@ -93,7 +100,7 @@ describe('fenced peers that have returned and killed their workloads', () => {
     const resource = volumeWith({ b1: { ...AWAY, connectionState: 'StandAlone' }, b2: AWAY })
     const both = { ...factsWith(['b1', 'b2'], resource), ordered: new Set(['b2']) }
     const stepOf = (change) => planned({ ...both, ...change }, resource, 'b1', 'b2').split(' ')[0]
-    expect([{}, { ordered: new Set() }, { hasFailed: true }].map(stepOf)).toEqual(['pause-sync', 'connect', 'connect'])
+    expect([{}, { ordered: new Set() }, { failed: 'pause-resync' }].map(stepOf)).toEqual(['pause-sync', 'connect', 'connect'])
   })
 
   test('are connected before a replica that DRBD has refused is tried again', () => {

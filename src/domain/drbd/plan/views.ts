@@ -7,6 +7,7 @@ import { nodeProof } from '../../../consensus/protocol/proof.ts'
 import { isKilling } from '../../../consensus/protocol/running.ts'
 import type { State } from '../../../consensus/protocol/state.ts'
 import { entriesFor, type Need, type StorageEntry, type StorageReports } from '../../../consensus/wire/storage-report.ts'
+import type { DrbdCommand } from '../commands.ts'
 import { keptPeers } from './admissions.ts'
 import { type ConnectionView, targetState } from './connections.ts'
 import { optionsOf } from '../volume/freeze-mode.ts'
@@ -96,8 +97,8 @@ export interface PlanFacts {
   readonly isNewGenerationDue: boolean
   /** See `HoldFacts`. */
   readonly hasFirewall: boolean
-  /** Whether the last command for a resource failed. */
-  readonly hasFailed: boolean
+  /** The last command for a resource, if it failed. */
+  readonly failed: DrbdCommand['kind'] | undefined
   /** When the present membership was learned. */
   readonly learnedAtMs: number
   /** See `PeerReports`. */
@@ -498,7 +499,7 @@ export function survivorView(facts: PlanFacts, membership: Membership, resource:
     statedFreezeMode,
     // Expensive, and needed only where freeze mode was not stated.
     provedStopped: setOf(fencedNodes(membership).filter((node) => !statedFreezeMode.has(node) && nodeProof(state, node, nowMs).isProved)),
-    hasFailed: facts.hasFailed,
+    hasFailed: facts.failed !== undefined,
     leaving: leavingNodes(state, nowMs),
     formerQuorum: saved.formerQuorum,
     goodReplicas: readsFromPeers(resource) || isResyncTarget(resource) ? facts.goodReplicas() : NOBODY,

@@ -307,7 +307,7 @@ export class VolumeReview {
       isNewGenerationDue: volume.newGeneration?.isDue === true,
       isKilled: volume.needsDemotion,
       hasFirewall: hasFirewall(host.facts()),
-      hasFailed: volume.failure !== undefined,
+      failed: volume.failure?.kind,
     }
   }
 
