@@ -38,6 +38,7 @@ const withState = (change: (state: Agent['state']) => void) => (): AgentFacts =>
   return known
 }
 const withKnown = (change: Partial<AgentFacts>) => (): AgentFacts => ({ ...healthy().known, ...change })
+const failingStorage = { ...healthy().known.storage, volumes: [{ ...volume, failsIo: true as const }] }
 
 /** For every line, what makes it find something, and how grave that is. */
 const spoiled: Readonly<Record<string, readonly [level: 'warn' | 'fail', known: () => AgentFacts, reason: string]>> = {
@@ -89,6 +90,7 @@ const spoiled: Readonly<Record<string, readonly [level: 'warn' | 'fail', known: 
     }),
     'pvc-1 stalls',
   ],
+  VolumeFailsIo: ['fail', withKnown({ storage: failingStorage }), 'every request to pvc-1 fails on a1'],
   VoteDelayed: [
     'warn',
     () => {
@@ -322,4 +324,9 @@ test('a DRBD peer outside both rooms is a warning in dry run, and an alert only 
   }
   const armed = spoil('DrbdPeerOutsideRooms')
   expect([await alertsAt(inDryRun(armed), 0), await alertsAt(inDryRun(armed), 900_000), await alertsAt(armed, 901_000)]).toEqual([0, 0, 1])
+})
+
+test('a volume that fails every request is not reported while its node is fenced', () => {
+  const type = conditionTypes.find(({ id }) => id === 'VolumeFailsIo')
+  expect(type?.findings({ ...healthy(fencing(first, 'a1')).known, storage: failingStorage })).toEqual([])
 })

@@ -57,3 +57,7 @@ test('an UpToDate peer is not current if its own verdict says otherwise', () => 
   }
   expect([peersIf(true), peersIf(false)]).toEqual([['b1'], []])
 })
+
+test('a device that was demoted while it was open is shown as failing', () => {
+  expect([true, false].map((forceIoFailures) => statusOf({ ...idle, forceIoFailures }).failsIo)).toEqual([true, undefined])
+})

@@ -1,5 +1,6 @@
 /** Conditions of this node's DRBD volumes, and of other storage. Pure. */
 import { firstNames } from '../../../consensus/protocol/reasons.ts'
+import { hasPermit } from '../../../consensus/protocol/running.ts'
 import { judgeVersion } from '../../../domain/drbd/adapter/version.ts'
 import { fail, type Findings, info, warn } from '../../check.ts'
 import type { AgentFacts } from '../agent-facts.ts'
@@ -125,6 +126,20 @@ export const storageConditions: readonly ConditionType[] = [
           ? 'No maintenance of one node or room would let all VMs run'
           : `If that takes too long, restart the VMs of one side on the other: roomfence maintenance ${cut.maintenance} --by NAME`
       return fail(reason, `repair the storage network. ${otherwise}`)
+    },
+  },
+  {
+    id: 'VolumeFailsIo',
+    summary: 'has a volume that fails every request until its pod is deleted',
+    // The kubelet closes the volumes of pods that have ended, but needs some time for that.
+    alert: { severity: 'critical', afterMs: 120_000 },
+    findings: ({ storage: { volumes }, state, nowMs }) => {
+      const failing = volumes.filter(({ failsIo }) => failsIo).map(({ resource }) => resource)
+      if (failing.length === 0 || !hasPermit(state, nowMs)) return []
+      return fail(
+        `every request to ${firstNames(failing)} fails on ${state.self.node}, because DRBD was demoted while a pod had it open`,
+        'delete that pod, even if it is Running. kubectl get pv names the claim, and kubectl describe pvc its pod',
+      )
     },
   },
   {

@@ -14,7 +14,7 @@ import { agentHung, agentKilled, hostShutdown, machinePaused, outOfMemory } from
 import { agentStall, restartInMaintenance, switchRestart, switchRestartWithOtherVolume } from './everyday-faults.ts'
 import { powerLoss, taintBaseline } from './power-loss.ts'
 import { privileges } from './privileges.ts'
-import { lossesDuringResync } from './resync.ts'
+import { cutDuringResync, lossesDuringResync } from './resync.ts'
 import { bootWithoutApi, confirmDeadOnHost, earlyReturn, linkCut } from './room-faults.ts'
 import { SITE_SCENARIOS } from './site.ts'
 import { upgrade } from './upgrade.ts'
@@ -39,7 +39,7 @@ export const ALL_SCENARIOS = [
   switchRestart,
   restartInMaintenance,
   ...MAIN_SCENARIOS,
-  ...(HAS_TIE_BREAKER ? [lossesDuringResync, ...FULL_ROOM_SCENARIOS, consistencyGroup, ...SITE_SCENARIOS] : []),
+  ...(HAS_TIE_BREAKER ? [lossesDuringResync, cutDuringResync, ...FULL_ROOM_SCENARIOS, consistencyGroup, ...SITE_SCENARIOS] : []),
   powerLoss(true),
   earlyReturn,
   agentHung,

@@ -1,13 +1,14 @@
-/** Each room is lost in turn while a resync of the file guest's volume from a1 to b1 is paused. The guests start on b2. */
+/** Rooms are lost while a resync of the file guest's volume from a1 to b1 is paused. */
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { stretched } from '../../../support/timing.ts'
 import type { Machine } from '../lab/machines.ts'
+import { switchPort } from '../lab/network.ts'
 import type { Lab } from '../lab/real-nodes.ts'
 import { inSatellite } from '../piraeus/linstor-volumes.ts'
 import { withTimeline } from '../piraeus/timeline.ts'
-import { prepareDiskless } from './diskless.ts'
-import { powerOffRoom, timedFailOver } from './drbd.ts'
+import { ensureFreezeMode, prepareDiskless } from './diskless.ts'
+import { powerOffRoom, prepareDrbdOn, timedFailOver } from './drbd.ts'
 import { agentPage, inSeconds, machinesIn, mayRun, type NodeScenario, taintKeysOf, writingRuns } from './state.ts'
 import { unfenceAll, untilSchedulable } from './steps.ts'
 
@@ -28,14 +29,18 @@ const untilVoting = (lab: Lab): Promise<number> =>
     return voters?.length === lab.machines.length
   })
 
-/** Room B is lost with both guests and the target. They must restart on a1, the only complete replica, without an operator. */
-async function loseTarget(lab: Lab): Promise<string> {
-  const b2 = await prepareDiskless(lab)
+async function startPausedResync(lab: Lab): Promise<void> {
   await inSatellite(lab.machine('a1'), `drbdadm pause-sync ${RESOURCE}:b1`)
   await inSatellite(lab.machine('b1'), `drbdadm invalidate ${RESOURCE}`)
   await untilResyncing(lab)
   await sleep(stretched(REPORTED_MS))
   await untilResyncing(lab)
+}
+
+/** Room B is lost with both guests, which run on b2, and the target. They must restart on a1, the only complete replica, without an operator. */
+async function loseTarget(lab: Lab): Promise<string> {
+  const b2 = await prepareDiskless(lab)
+  await startPausedResync(lab)
   // A target states no freeze mode, so its volume waits for the timed proof.
   const result = await timedFailOver(lab, b2, ['storage', 'timed'], () => powerOffRoom(lab, b2))
   return `${result}; ${await unfenceAll(lab, machinesIn(lab, b2.room))}`
@@ -87,5 +92,31 @@ export const lossesDuringResync: NodeScenario = {
     const unfenced = await returnWithBlockedPod(lab, a1)
     await lab.until('both guests write', () => restarted().length === 2)
     return `room B: ${first}; room A: the block guest writes again after ${inSeconds(tookMs)}; ${unfenced}`
+  },
+}
+
+/** The source is cut off with both guests. The pod of the file guest is blocked, and its file system stays mounted on the demoted device. */
+export const cutDuringResync: NodeScenario = {
+  name: 'drbd-cut-during-resync',
+  run: async (lab) => {
+    await ensureFreezeMode(lab)
+    const a1 = await prepareDrbdOn(lab, 'a1', true)
+    await startPausedResync(lab)
+    const cutMs = performance.now()
+    const restarted = () => writingRuns(lab).filter(({ firstMs }) => firstMs > cutMs)
+    await switchPort('a1').cut()
+    const tookMs = await lab.until('the block guest writes in room B', () => restarted().some(({ vm }) => vm === 'block'))
+    await switchPort('a1').heal()
+    const unfenced = await unfenceAll(lab, [a1])
+    const status = (): Promise<string> => lab.workstation.type('ROOMFENCE_NODE=a1 kubectl roomfence status').catch(String)
+    const isReported = async (): Promise<boolean> => (await status()).includes(`every request to ${RESOURCE} fails on a1`)
+    await lab.until('the status names the failing volume', isReported)
+    assert.match(await lab.workstation.type(`kubectl get pv ${RESOURCE}`), /default\/file/)
+    assert.match(await lab.workstation.type('kubectl describe pvc file'), /Used By: +file-0/)
+    await lab.workstation.type('kubectl delete pod file-0')
+    await lab.until('both guests write', () => restarted().length === 2)
+    assert.equal(await isReported(), false)
+    await inSatellite(a1, `drbdadm resume-sync ${RESOURCE}:b1`)
+    return `the block guest writes again after ${inSeconds(tookMs)}; ${unfenced}`
   },
 }
