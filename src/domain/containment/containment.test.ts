@@ -317,6 +317,8 @@ describe('a kill with DRBD', () => {
     const containment = containmentOf({ isServing: (podUid) => podUid === UID })
     await containment.kill()
     await containment.pause(true)
+    let permits = 1
+    expect(await containment.resume(() => permits-- > 0)).toMatchObject({ isResumed: false })
     startPod(UID)
     await vi.waitFor(async () => expect(await containment.pause()).toMatchObject({ isVerified: true }), { timeout: 10_000 })
     await containment.resume(() => true)

@@ -93,7 +93,6 @@ export class Pods {
   async thaw(mayResume: () => boolean): ReturnType<typeof resumeAll> {
     this.isEmpty = false
     this.#writes.onResume()
-    this.#hasKillEnded = false
     this.#demotion = new Demotion(this.#options.drbd)
     const late = this.#pendingPauses > 0 ? [{ podUid: 'node', reason: 'an earlier pause may still take effect' }] : []
     try {
@@ -103,6 +102,7 @@ export class Pods {
       for (const { podUid } of users) this.#pausedForVolume.add(podUid)
       const others = found.filter((workload) => !users.includes(workload))
       const { isResumed, failed } = await resumeAll(this.#control, others, mayResume)
+      if (isResumed) this.#hasKillEnded = false
       return { isResumed, failed: [...failed, ...late] }
     } catch (error) {
       return { isResumed: false, failed: [{ podUid: 'node', reason: messageOf(error) }] }
