@@ -44,7 +44,7 @@ export function realPodHost(configuration: ContainmentConfiguration, options: Po
     openVolumes: async (found, isAlive) => {
       // A pod that serves storage mounts it in its own namespace, which ends with its last process.
       const served: OpenVolume[] = []
-      for (const workload of found.filter(({ podUid }) => isServing?.(podUid) === true))
+      for (const workload of found.filter((one) => one.isServing))
         if (await isAlive(workload)) served.push({ name: `the storage that pod ${workload.podUid} serves`, podUid: workload.podUid })
       return [...(await volumeFinder.find(found)), ...served]
     },
