@@ -89,5 +89,5 @@ test('changed options and a promotion are remembered after a hand-over to or fro
   const options = { unread: new Set(['a1']), paused: new Set(['a1']), prefersRemote: true, isPromoteOff: true, isTaken: true } as const
   const file = fileOf({ ...known, ...options }) as File
   expect([savedIn(file, '1-host'), savedIn({ ...file, bootId: '1-host' })]).toMatchObject([options, options])
-  expect(Object.keys(options).filter((key) => savedIn(file, '2-host')[key])).toEqual([])
+  expect(Object.entries(savedIn(file, '2-host')).filter(([key]) => key in options)).toEqual([])
 })
