@@ -138,7 +138,7 @@ export const storageConditions: readonly ConditionType[] = [
       if (failing.length === 0 || !hasPermit(state, nowMs)) return []
       return fail(
         `every request to ${firstNames(failing)} fails on ${state.self.node}, because DRBD was demoted while a pod had it open`,
-        `kubectl get pv names the claim, and kubectl describe pvc its pod. If that pod is on ${state.self.node}, delete it, even if it is Running. Otherwise wait for the kubelet to close the volume, or reboot ${state.self.node}`,
+        `kubectl get pv names the claim, and kubectl describe pvc its pod. If that pod is on ${state.self.node}, delete it, even if it is Running. Otherwise wait for the kubelet to close the volume, or drain and reboot ${state.self.node}`,
       )
     },
   },
