@@ -100,6 +100,21 @@ test.each([
   expect(site.harm([])).toMatchObject({ violations: [], down: 0, killed: 0, copiedKib: 0 })
 })
 
+test.each([
+  ['a short cut', [3_000]],
+  ['a flap', [2_900, 3_800, 4_000, 2_000, 3_500]],
+])('on DRBD 9.3.5, %s of the writer outdates neither of its two replicas', async (_, phasesMs) => {
+  const site = await siteOf({ outdatesAtResume: true })
+  for (const [phase, ms] of phasesMs.entries()) {
+    if (phase % 2 === 0) cutStorage(site, 'b2', ['a1', 'b1'])
+    await site.wait(ms)
+    site.apply({ kind: 'heal' })
+  }
+  await site.wait(20_000)
+  expect([new Set(site.world.volumes.map(risesOf)), site.suspects]).toEqual([new Set([0]), []])
+  expect(site.harm([])).toMatchObject({ violations: [], down: 0, killed: 0, copiedKib: 0 })
+})
+
 test('no replica is outdated if a flap lets the writer reach only one of two for a moment', async () => {
   const site = await siteOf()
   cutStorage(site, 'b2', ['a1', 'b1'])

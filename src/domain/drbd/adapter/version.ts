@@ -11,3 +11,6 @@ export function judgeVersion(version: string): 'unsupported' | 'faulty' | 'good'
   if (isBefore(version, '9.1.7')) return 'unsupported'
   return isBefore(version, version.startsWith('9.3.') ? '9.3.5' : '9.2.21') ? 'faulty' : 'good'
 }
+
+/** Whether a diskless writer that regains one replica outdates the others that are connected to it. */
+export const outdatesAtResume = (version: string): boolean => !isBefore(version, version.startsWith('9.3.') ? '9.3.4' : '9.2.20')

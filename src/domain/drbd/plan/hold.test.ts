@@ -141,6 +141,10 @@ describe('one of three replicas that is still connected to a1', () => {
     ])
   })
 
+  test('needs no third replica on DRBD 9.3.4', () => {
+    expect(keptOut({ ...heard(), resource: cutOff({}, { a1: {} }), version: '9.3.4' })).toEqual(['a2', 'a2,a1'])
+  })
+
   test('disconnects the writer first, so that it can connect it again at once', () => {
     const firstOf = (a2: End) => {
       const now = { ...together, ...heard(), resource: ofThree({ a2 }), nowMs: 5_000 }
@@ -168,6 +172,7 @@ describe('one of three replicas that is still connected to a1', () => {
     ['the time limit has passed', { nowMs: 1_000 + MAX_WRITER_WAIT_MS }],
     ['there is no firewall', { hasFirewall: false }],
     ['there is no third replica', { resource: cutOff({}, { a1: {} }) }],
+    ['there is no third replica on DRBD 9.3.3', { resource: cutOff({}, { a1: {} }), version: '9.3.3' }],
     ['a1 is being resynced', { resource: ofThree({ a1: { peerDiskState: 'Inconsistent' } }) }],
     ['a resync target is lost', { resource: ofThree({ a3: { ...AWAY, peerDiskState: 'Inconsistent' } }) }],
     ['a tie-breaker is connected', { resource: ofThree({ b2: { ...WRITER, peerRole: 'Secondary' } }) }],

@@ -15,6 +15,7 @@
  */
 import type { StorageEntry } from '../../../consensus/wire/storage-report.ts'
 import type { ShownResource } from '../adapter/show.ts'
+import { outdatesAtResume } from '../adapter/version.ts'
 import type { NextStep } from '../commands.ts'
 import {
   type Connection,
@@ -52,6 +53,8 @@ export interface HoldFacts {
   readonly reportOf: (peer: string) => PeerReport | undefined
   /** The firewall is known to keep DRBD's connections out. */
   readonly hasFirewall: boolean
+  /** Of this node's DRBD module. The writer's is assumed to be the same. */
+  readonly version?: string | undefined
   /** See `nextUnsavedMarks`. */
   readonly hasUnsavedMarks?: boolean
   readonly refusals?: Refusals
@@ -130,13 +133,14 @@ function mayPart(facts: HoldFacts): boolean {
 
 /**
  * The diskless writers that the firewall keeps out while this replica is connected to another complete one. Those two stay connected
- * until the writer's agent is heard again, because a failover needs their connection. It takes a third replica, because DRBD outdates
- * nothing for a writer without data.
+ * until the writer's agent is heard again, because a failover needs their connection. On older DRBD it takes a third replica, because
+ * that outdates nothing for a writer without data.
  */
 export function waitingWriters(facts: HoldFacts): ReadonlySet<string> {
-  const { resource, nowMs } = facts
+  const { resource, version, nowMs } = facts
   const isWaiting = (one: Connection): boolean => isDisklessPeer(one) && nowMs - heldSinceMs(facts, one.peer) < MAX_WRITER_WAIT_MS
-  return hasThirdReplica(resource) && mayPart(facts) ? namesOf(lostWriters(facts).filter(isWaiting)) : NOBODY
+  const mayBeOutdated = hasThirdReplica(resource) || (version !== undefined && outdatesAtResume(version))
+  return mayBeOutdated && mayPart(facts) ? namesOf(lostWriters(facts).filter(isWaiting)) : NOBODY
 }
 
 /**

@@ -97,6 +97,7 @@ export interface PlanFacts {
   readonly isNewGenerationDue: boolean
   /** See `HoldFacts`. */
   readonly hasFirewall: boolean
+  readonly version?: string | undefined
   /** The last command for a resource, if it failed. */
   readonly failed: DrbdCommand['kind'] | undefined
   /** When the present membership was learned. */
@@ -200,7 +201,7 @@ function isTooEarly(facts: PlanFacts, membership: Membership, resource: Resource
 
 /** @param rule of hold.ts */
 export function holdOf(facts: PlanFacts, membership: Membership, resource: Resource, rule = heldPeers): ReadonlySet<string> {
-  const { state, saved, shown, refusals, hasFirewall, firstReadAtMs, nowMs } = facts
+  const { state, saved, shown, refusals, hasFirewall, version, firstReadAtMs, nowMs } = facts
   const { members, fenced } = namesOf(membership)
   const isUnfenced = (node: string): boolean => members.has(node) && !fenced.has(node)
   if (isAllConnected(resource) || !isUnfenced(state.self.node) || isKilling(state)) return NOBODY
@@ -216,6 +217,7 @@ export function holdOf(facts: PlanFacts, membership: Membership, resource: Resou
     lastFence,
     reportOf,
     hasFirewall,
+    version,
     hasUnsavedMarks: saved.unsavedMarks !== undefined,
     refusals,
     firstReadAtMs,

@@ -307,6 +307,7 @@ export class VolumeReview {
       isNewGenerationDue: volume.newGeneration?.isDue === true,
       isKilled: volume.needsDemotion,
       hasFirewall: hasFirewall(host.facts()),
+      version: host.facts().version,
       failed: volume.failure?.kind,
     }
   }

@@ -192,12 +192,13 @@ function datastoreOf({ datastore }: WorldOptions, nodes: readonly SimNode[]): Si
   return datastore && createDatastore([primary, standby], datastore)
 }
 
-function createVms({ storage, isFreezeMode, hasReconnectRaces, vms }: WorldOptions, nodes: readonly SimNode[]): readonly SimVm[] {
+function createVms(options: WorldOptions, nodes: readonly SimNode[]): readonly SimVm[] {
+  const { storage, isFreezeMode, hasReconnectRaces, outdatesAtResume, vms } = options
   const names = nodes.map(({ name }): string => name)
   const indexOf = (name: string): number => names.indexOf(name)
   const rooms = nodes.map((node) => node.room)
   const hasFencing = (a: number, b: number): boolean => isFreezeMode && (storage?.fencing !== 'between-rooms' || rooms[a] !== rooms[b])
-  const settings = { isFreezeMode, hasFencing, hasQuorum: storage?.hasQuorum === true, hasReconnectRaces }
+  const settings = { isFreezeMode, hasFencing, hasQuorum: storage?.hasQuorum === true, hasReconnectRaces, outdatesAtResume }
   const plans = storage?.volumes ?? pairsOn(names, vms)
   return plans.map((plan, vm) => {
     const home = indexOf(plan.home)

@@ -551,8 +551,9 @@ function targetOf(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): Mes
 function isOutOfReach(mesh: Mesh, side: MeshSide): boolean {
   if (side.isPrimary || side.isAsking) return false
   const near = linkedPeers(mesh, side)
-  // DRBD overlooks a replica that was connected to its peer before the writer returned.
-  const isOverlooked = (far: MeshSide): boolean => far.leftOut?.includes(side.node) === true && !side.isGapHidden
+  // DRBD 9.3.3 overlooks a replica that was connected to its peer before the writer returned.
+  const isOverlooked = (far: MeshSide): boolean =>
+    mesh.outdatesAtResume !== true && far.leftOut?.includes(side.node) === true && !side.isGapHidden
   const isMissed = (far: MeshSide): boolean => far !== side && far.isPrimary && !near.includes(far) && !isOverlooked(far)
   return near.some((peer) => linkedPeers(mesh, peer).some(isMissed))
 }
@@ -579,7 +580,7 @@ function outdate(mesh: Mesh, side: MeshSide): void {
   if (mesh.hasReconnectRaces !== true || side.hasJustLostWriter !== true) return
   for (const writer of linkedPeers(mesh, side).flatMap((peer) => linkedPeers(mesh, peer))) {
     const end = writer.isPrimary && !linkedPeers(mesh, side).includes(writer) ? endTo(writer, side.node) : undefined
-    if (!end) continue
+    if (!end || (mesh.outdatesAtResume === true && writer.leftOut?.includes(side.node) === true)) continue
     end.isPeerOutdated = true
     if (writer.newGeneration === 'due' && absentReplicas(mesh, writer).every(({ isPeerOutdated }) => isPeerOutdated))
       writer.newGeneration = undefined

@@ -200,6 +200,8 @@ export interface Mesh extends WriteHistory {
   readonly hasQuorum: boolean
   /** DRBD has the faults that the order of reconnects can cause. */
   readonly hasReconnectRaces?: boolean | undefined
+  /** Seen on DRBD 9.3.5: a diskless writer that regains one replica outdates those that are connected to it, and stays frozen for them. */
+  readonly outdatesAtResume?: boolean | undefined
   sides: MeshSide[]
   isMigrating: boolean
   /** What LINSTOR last applied. */
@@ -292,7 +294,7 @@ export function createMesh(
   identity: Pick<Mesh, 'vm' | 'name' | 'minor'>,
   { home, replicas, tieBreaker }: MeshLayout,
   nodes: readonly number[],
-  options: Pick<Mesh, 'isFreezeMode' | 'hasFencing' | 'hasQuorum' | 'hasReconnectRaces'>,
+  options: Pick<Mesh, 'isFreezeMode' | 'hasFencing' | 'hasQuorum' | 'hasReconnectRaces' | 'outdatesAtResume'>,
 ): Mesh {
   const users = [home].filter((node) => !replicas.includes(node) && node !== tieBreaker)
   const sides = [
