@@ -1,6 +1,7 @@
 /** Applies the protocol's containment level and reports the result. Adapter shell. */
 import type { ContainmentLevel } from '../../../consensus/protocol/process.ts'
 import { hasPermit, isKilling } from '../../../consensus/protocol/running.ts'
+import { isInQuarantine } from '../../../consensus/protocol/state.ts'
 import type { Containment, ContainmentOptions } from '../../../domain/containment/containment.ts'
 import { type ContainmentResult, isUnmounting } from '../../../domain/containment/verification.ts'
 import type { Env } from '../../../domain/env.ts'
@@ -53,6 +54,8 @@ export class Containing {
         void this.#reportLate(wanted === 'killed' ? 'kill' : 'pause')
       },
     })
+    // The previous agent ended the kill.
+    if (isInQuarantine(env.state())) this.containment.pods.endKill()
   }
 
   contain(level: ContainmentLevel): void {

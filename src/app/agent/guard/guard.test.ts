@@ -9,7 +9,7 @@ import { stringify } from 'yaml'
 import { testEnv } from '../../../../test/support/env.ts'
 import { mountNfs } from '../../../../test/support/mount-table.ts'
 import { createOwnPod, OWN_POD_UID } from '../../../../test/support/own-pod.ts'
-import { ackedBy, type Agent, agent, fencing, first } from '../../../../test/support/protocol-states.ts'
+import { ackedBy, type Agent, agent, fencing, first, unfencing } from '../../../../test/support/protocol-states.ts'
 import { nodeId } from '../../../consensus/protocol/ids.ts'
 import { withMaintenance } from '../../../consensus/protocol/membership.ts'
 import type { Input } from '../../../consensus/protocol/state.ts'
@@ -17,6 +17,7 @@ import { statementOf } from '../../../consensus/protocol/step.ts'
 import { defaultTimings } from '../../../consensus/protocol/timings.ts'
 import { parseConfiguration } from '../../../domain/config/load.ts'
 import type { Configuration } from '../../../domain/config/schema.ts'
+import { realPodHost } from '../../../domain/containment/pod-host.ts'
 import type { Drbd } from '../../../domain/drbd/adapter/drbdsetup.ts'
 import { PodGuard } from './guard.ts'
 import { NodeWatchdog } from './watchdog.ts'
@@ -71,10 +72,10 @@ function envOf(given: Parameters<typeof testEnv>[0]) {
   return testEnv({ client: { get: unavailable, list: unavailable, create: unavailable } as never, signal: stopping.signal, ...given })
 }
 
-function createGuard({ kernelFiles, elseSecuredUntilMs = () => Infinity, distrustReplicas = async () => {}, ...given }) {
+function createGuard({ kernelFiles, host, elseSecuredUntilMs = () => Infinity, distrustReplicas = async () => {}, ...given }) {
   const peers = { drbd: noDrbd, pausedVolumes: () => [], reports: () => undefined, elseSecuredUntilMs, distrustReplicas }
   const env = envOf(given)
-  return new PodGuard(env, peers, realGuardHost(env, kernelFiles))
+  return new PodGuard(env, peers, { ...realGuardHost(env, kernelFiles), ...host })
 }
 
 /** A fenced node with one pod whose process group cannot be read, so no kill of it is verified; its state takes what the guard feeds. */
@@ -373,6 +374,30 @@ test.each([
   const ended = once(child, 'exit')
   createPod(directory, String(child.pid))
   await contain('pause')
+  child.kill('SIGTERM')
+  child.kill('SIGCONT')
+  expect(await ended).toEqual([null, signal])
+})
+
+test.each([
+  ['kills it in the quarantine', 0, 'SIGKILL'],
+  ['pauses it after the quarantine', 1, 'SIGTERM'],
+])('if a pod serves storage, a restarted agent %s', async (_, freedEpoch, signal) => {
+  const directory = createDirectory()
+  const child = spawn('sleep', ['60'], { detached: true, stdio: 'ignore' })
+  endings.push(() => child.kill('SIGKILL'))
+  const ended = once(child, 'exit')
+  createPod(directory, String(child.pid))
+  const configuration = configurationOf(directory, { kind: 'none' })
+  const made = agent('b1', { durable: { membership: unfencing(fencing(first, 'b1'), 'b1'), killedEpoch: 1, freedEpoch } })
+  const reported = Promise.withResolvers<void>()
+  createGuard({
+    configuration,
+    host: { pods: realPodHost(configuration.containment, { isServing: () => true }) },
+    state: () => made.state,
+    feed: (input: Input) => void (input.kind === 'contained' && reported.resolve()),
+  }).contain('pause')
+  await reported.promise
   child.kill('SIGTERM')
   child.kill('SIGCONT')
   expect(await ended).toEqual([null, signal])
