@@ -122,6 +122,21 @@ test('reports that nothing can be blocked if no connection has a known address',
   expect(host.facts().firewallProblem).toBe('drbdsetup shows no IP address for any connection')
 })
 
+test('the first review plans with the version of DRBD', () => {
+  const folder = mkdtempSync(join(tmpdir(), 'roomfence-host-'))
+  onTestFinished(() => rmSync(folder, { recursive: true }))
+  const drbd = { hostProc: '/nonexistent', procDrbd: join(folder, 'drbd'), nft: 'off' }
+  writeFileSync(drbd.procDrbd, 'version: 9.3.5 (api:2/proto:118-125)\n')
+  const host = new DrbdHost({ drbd, stateDirectory: folder, isDryRun: true })
+  const facts = planFactsOf(first, keptAfter(resource))
+  const versions = []
+  host.review(snapshot, facts, () => {
+    versions.push(host.facts().version)
+    return facts
+  })
+  expect(versions).toEqual(['9.3.5'])
+})
+
 test('a hold relies on the firewall only if that works, and DRBD is not in a pod network', () => {
   expect([{ network: 'host' }, { network: 'pod' }, { firewallProblem: 'drbd.nft is off' }].map(hasFirewall)).toEqual([true, false, false])
 })
