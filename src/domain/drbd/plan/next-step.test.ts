@@ -45,6 +45,19 @@ describe('a peer that shuts down', () => {
   })
 })
 
+test('turning auto-promote on does not wait for a change of reads that fails', () => {
+  const facts = planFactsOf(first, { ...kept, unread: new Set(['b1']), isPromoteOff: true })
+  const stepAfter = (failed) =>
+    planned({ ...facts, failed }, { ...writer, role: 'Secondary' })
+      .split(' ')
+      .at(-1)
+  expect([undefined, 'reads-on', 'promote-on'].map(stepAfter)).toEqual([
+    '--allow-remote-read=yes',
+    '--auto-promote=yes',
+    '--allow-remote-read=yes',
+  ])
+})
+
 test('turning auto-promote on and another command take turns while either fails', () => {
   const unlocked = beforeCommand(kept, { kind: 'unlock', resource: 'vm-03', peer: 'b2', peerNodeId: 2 })
   const facts = planFactsOf(first, { ...kept, ...unlocked, isPromoteOff: true })

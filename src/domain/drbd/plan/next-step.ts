@@ -56,9 +56,10 @@ export function nextStep(facts: PlanFacts, snapshot: KnownDrbd, resource: Resour
     isOff: saved.isPromoteOff === true,
     survivorReport: (peer) => (state.epoch.fences.has(peer as NodeId) ? undefined : reportOn(facts, membership, resource.name, peer)),
   })
+  // A command that keeps failing takes turns with the next one.
   const first =
+    [reads, promotion].find((one) => one !== undefined && one.command.kind !== facts.failed) ??
     reads ??
-    (facts.failed === promotion?.command.kind ? undefined : promotion) ??
     (admitted === undefined || facts.failed !== undefined ? undefined : pause)
   // Only the cut of a fenced peer is more urgent.
   if (step.kind === 'run' && (!first || step.command.kind === 'disconnect-force')) return step
