@@ -30,6 +30,7 @@ export class Faults {
         return onEach(fault.outages, async ({ afterMs, forMs }) => this.#wait(afterMs).then(async () => this.#cut(fault.link, forMs)))
       case 'node-power':
       case 'room-power':
+      case 'blackout':
       case 'reboot':
         return onEach(fault.nodes, async (node) => this.#switchOff(node, fault.kind === 'reboot' ? 'shutDown' : 'powerOff', fault.forMs))
       case 'agent-restart':

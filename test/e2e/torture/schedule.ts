@@ -16,7 +16,7 @@ interface Outage {
 
 export type Fault =
   | { readonly kind: 'short-cut' | 'long-cut' | 'flap'; readonly link: Link; readonly outages: readonly Outage[] }
-  | { readonly kind: 'node-power' | 'room-power' | 'reboot'; readonly nodes: readonly NodeName[]; readonly forMs: number }
+  | { readonly kind: 'node-power' | 'room-power' | 'blackout' | 'reboot'; readonly nodes: readonly NodeName[]; readonly forMs: number }
   | { readonly kind: 'agent-restart' | 'agent-crash'; readonly node: NodeName; readonly forMs: number }
   | { readonly kind: 'flap-without-agent'; readonly node: NodeName; readonly link: Link; readonly outages: readonly Outage[] }
   | { readonly kind: 'snapshot'; readonly volumes: readonly string[]; readonly forMs: number }
@@ -45,13 +45,14 @@ const WEIGHTS: Readonly<Record<FaultKind, number>> = {
   'new-disk': 2,
   migration: 2,
   'flap-without-agent': 1,
+  blackout: 1,
 }
 export const FAULT_KINDS = Object.keys(WEIGHTS) as readonly FaultKind[]
-/** The other kind takes half a minute, and overlaps no fault. */
-export const USUAL_FAULTS = FAULT_KINDS.filter((kind) => kind !== 'flap-without-agent')
+/** The other kinds take half a minute or more, in which no other fault has an effect. */
+export const USUAL_FAULTS = FAULT_KINDS.filter((kind) => kind !== 'flap-without-agent' && kind !== 'blackout')
 
 /** These end in a fence, and a fenced replica is safe from most other faults. So every other round has none of them. */
-export const FENCING: ReadonlySet<FaultKind> = new Set(['long-cut', 'node-power', 'room-power', 'reboot'])
+export const FENCING: ReadonlySet<FaultKind> = new Set(['long-cut', 'node-power', 'room-power', 'blackout', 'reboot'])
 const FAULTS_A_ROUND = 8
 
 /** Short times are as likely as long ones. */
@@ -104,6 +105,8 @@ function drawFault(random: Random, kind: FaultKind): Fault {
       return { kind, nodes: [node], forMs: spread(random, 1_000, 60_000) }
     case 'room-power':
       return { kind, nodes: NODES.filter((other) => roomOf(other) === roomOf(node)), forMs: spread(random, 5_000, 60_000) }
+    case 'blackout':
+      return { kind, nodes: NODES, forMs: spread(random, 2_000, 10_000) }
     case 'agent-restart':
     case 'agent-crash':
       return { kind, node, forMs: spread(random, 500, 8_000) }

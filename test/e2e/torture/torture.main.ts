@@ -25,7 +25,7 @@ const options = createProgram('test:torture')
   .option('--seed <number>', 'selects the faults', wholeNumber(0, 100_000), 1)
   .option('--minutes <number>', 'no round starts after this time', aNumber(0, 1440), 10)
   .option('--first-round <number>', 'start at this round, to repeat a failure', wholeNumber(1, 9_999), 1)
-  .addOption(new Option('--faults <kinds...>', 'only these kinds').choices(FAULT_KINDS).default(USUAL_FAULTS, 'all but flap-without-agent'))
+  .addOption(new Option('--faults <kinds...>', 'only these kinds').choices(FAULT_KINDS).default(USUAL_FAULTS, 'all but the last two'))
   .option('--idle-volumes <number>', 'add volumes with a diskless Primary and no VM', wholeNumber(0, 400), 0)
   .option('--agents <checkout>', 'run the agents of another checkout', THIS_CHECKOUT)
   .addOption(
