@@ -104,7 +104,7 @@ test.each([
   ['a short cut', [3_000]],
   ['a flap', [2_900, 3_800, 4_000, 2_000, 3_500]],
 ])('on DRBD 9.3.5, %s of the writer outdates neither of its two replicas', async (_, phasesMs) => {
-  const site = await siteOf({ outdatesAtResume: true })
+  const site = await siteOf({ hasNewHandshake: true })
   for (const [phase, ms] of phasesMs.entries()) {
     if (phase % 2 === 0) cutStorage(site, 'b2', ['a1', 'b1'])
     await site.wait(ms)

@@ -239,6 +239,7 @@ const volume: Full<SavedVolume> = {
   isOnlySource: true,
   lostMarks: peers,
   differing: peers,
+  keptMarks: peers,
   mirrors: { peers: ['b1'], hasLostAll: true, late: { peer: 'b2', markedOn: 'b1' }, overwritten: ['b2'] },
   unread: peers,
   paused: peers,

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { judgeVersion, outdatesAtResume } from './version.ts'
+import { judgeVersion, hasNewHandshake } from './version.ts'
 
 test.each([
   ['unsupported', ['8.4.11', '9.0.32-1', '9.1.6']],
@@ -9,5 +9,5 @@ test.each([
 
 test('DRBD outdates a replica as the writer resumes since 9.2.20 and 9.3.4', () => {
   const versions = ['9.1.23', '9.2.19', '9.2.20', '9.3.3', '9.3.4', '9.4.0']
-  expect(versions.filter(outdatesAtResume)).toEqual(['9.2.20', '9.3.4', '9.4.0'])
+  expect(versions.filter(hasNewHandshake)).toEqual(['9.2.20', '9.3.4', '9.4.0'])
 })

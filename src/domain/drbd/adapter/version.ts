@@ -12,5 +12,9 @@ export function judgeVersion(version: string): 'unsupported' | 'faulty' | 'good'
   return isBefore(version, version.startsWith('9.3.') ? '9.3.5' : '9.2.21') ? 'faulty' : 'good'
 }
 
-/** Whether a diskless writer that regains one replica outdates the others that are connected to it. */
-export const outdatesAtResume = (version: string): boolean => !isBefore(version, version.startsWith('9.3.') ? '9.3.4' : '9.2.20')
+/**
+ * With the new handshake, a diskless writer that regains one replica outdates the others that are connected to it. And two replicas that
+ * meet without a resync keep their marks.
+ */
+export const hasNewHandshake = (version: string | undefined): boolean =>
+  version !== undefined && !isBefore(version, version.startsWith('9.3.') ? '9.3.4' : '9.2.20')

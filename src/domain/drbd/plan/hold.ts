@@ -15,7 +15,7 @@
  */
 import type { StorageEntry } from '../../../consensus/wire/storage-report.ts'
 import type { ShownResource } from '../adapter/show.ts'
-import { outdatesAtResume } from '../adapter/version.ts'
+import { hasNewHandshake } from '../adapter/version.ts'
 import type { NextStep } from '../commands.ts'
 import {
   type Connection,
@@ -139,7 +139,7 @@ function mayPart(facts: HoldFacts): boolean {
 export function waitingWriters(facts: HoldFacts): ReadonlySet<string> {
   const { resource, version, nowMs } = facts
   const isWaiting = (one: Connection): boolean => isDisklessPeer(one) && nowMs - heldSinceMs(facts, one.peer) < MAX_WRITER_WAIT_MS
-  const mayBeOutdated = hasThirdReplica(resource) || (version !== undefined && outdatesAtResume(version))
+  const mayBeOutdated = hasThirdReplica(resource) || hasNewHandshake(version)
   return mayBeOutdated && mayPart(facts) ? namesOf(lostWriters(facts).filter(isWaiting)) : NOBODY
 }
 

@@ -365,3 +365,44 @@ describe('a diskless writer that is suspended for lack of data', () => {
     expect(resume(resource, change)).toBeUndefined()
   })
 })
+
+describe('kept marks', () => {
+  const MARKED = { outOfSyncKib: 4 }
+  const reporting =
+    (self: string, change: Partial<StorageEntry> = {}) =>
+    () => [storageEntry(self, { repair: { hasMarks: true }, ...change }), storageEntry('a2')]
+  const copies = (self: string, peer: string, change: Partial<RepairView> = {}) =>
+    planCopy(
+      viewOf(self, volumeWith({ [peer]: MARKED, a2: WRITER }), {
+        suspects: new Map(),
+        keptMarks: new Set([peer]),
+        reportOf: (node) => (node === peer ? reporting(self)() : []),
+        currentReplicas: () => new Set(['a1', 'b1']),
+        mayCopyKeptMarks: () => true,
+        ...change,
+      }),
+    )?.command.kind
+
+  test('are copied by the first replica by name, or by the only one that has them', () => {
+    expect([copies('a1', 'b1'), copies('b1', 'a1')]).toEqual(['copy-marked', undefined])
+    expect(copies('b1', 'a1', { reportOf: reporting('b1', { repair: {} }) })).toBe('copy-marked')
+  })
+
+  test('are copied by a Primary, and never to one', () => {
+    expect(copies('b1', 'a1', { resource: volumeWith({ a1: MARKED }, { role: 'Primary' }) })).toBe('copy-marked')
+    expect(copies('a1', 'b1', { resource: volumeWith({ b1: { ...MARKED, peerRole: 'Primary' } }) })).toBeUndefined()
+  })
+
+  test.each([
+    ['this replica is not current', { currentReplicas: () => new Set(['b1']) }],
+    ['the other replica is not current', { currentReplicas: () => new Set(['a1']) }],
+    ['the other agent has not confirmed this replica', { reportOf: reporting('a1', { isPeerUpToDate: false }) }],
+    ['a replica is suspect', { suspects: new Map([['b2', 'full']]) }],
+    ['the writer has just connected', { isJustBack: (peer) => peer === 'a2' }],
+    ['the other replica does not reach the writer', { reportOf: () => [storageEntry('a1')] }],
+    ['a copy was just ordered', { lastCopy: { kind: 'copy-marked', peer: 'b2' } }],
+    ['it is the turn of another volume', { mayCopyKeptMarks: () => false }],
+  ])('are not copied while %s', (_, change) => {
+    expect(copies('a1', 'b1', change)).toBeUndefined()
+  })
+})

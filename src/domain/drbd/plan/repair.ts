@@ -4,6 +4,7 @@ import type { ShownResource } from '../adapter/show.ts'
 import type { NextStep } from '../commands.ts'
 import {
   type Connection,
+  connectionTo,
   hasDisk,
   isComplete,
   isConnectedUpToDate,
@@ -36,6 +37,10 @@ export interface RepairView {
   readonly currentReplicas: () => ReadonlySet<string>
   /** Whether it is this volume's turn for a full copy, here and on that peer. */
   readonly mayCopyInFull: (peer: string) => boolean
+  /** The same for a copy of kept marks. */
+  readonly mayCopyKeptMarks?: (() => boolean) | undefined
+  /** See ../volume/kept-marks.ts. */
+  readonly keptMarks?: ReadonlySet<string> | undefined
   /** The copy that this agent ordered a moment ago. The report of its target does not show it yet. */
   readonly lastCopy: { readonly kind: 'copy-marked' | 'copy-all'; readonly peer: string } | undefined
   /** The suspicion of this replica ended a moment ago. */
@@ -58,11 +63,11 @@ export interface RepairView {
 
 /**
  * DRBD does not check the direction of a copy. So only the agent of a current replica orders one, and only to a peer whose own agent asks
- * for it. If each replica is suspect, none is current, and nothing is overwritten.
+ * for it, or for which it has kept marks. If each replica is suspect, none is current, and nothing is overwritten.
  */
 export function planCopy(view: RepairView): Run | undefined {
   const { resource, self, reportOf } = view
-  if (view.suspects.size === 0 || !hasDisk(resource, 'UpToDate')) return undefined
+  if ((view.suspects.size === 0 && view.keptMarks === undefined) || !hasDisk(resource, 'UpToDate')) return undefined
   // The frozen writer may need the target at its return.
   if (view.awaitsWriter) return undefined
   // The target may not know yet, and would need a full copy after one from a suspect.
@@ -74,17 +79,20 @@ export function planCopy(view: RepairView): Run | undefined {
   const inFull = targets.find((one) => mayCopyAll(view, one))
   // Marks cannot wait for the turn. If the writer is lost, DRBD may copy those blocks from the suspect, and so erase their writes.
   const marked = targets.find((one) => one !== inFull && mayCopyMarks(view, one))
-  const target = marked ?? inFull
+  const kept = targets.find((one) => mayCopyKeptMarks(view, one))
+  const target = marked ?? inFull ?? kept
   if (target === undefined) return undefined
   const { peer, peerNodeId } = target
-  const command = { resource: resource.name, peer, peerNodeId, volumes: resource.volumes.map(({ volume }) => volume) }
-  return marked
-    ? {
-        kind: 'run',
-        command: { kind: 'copy-marked', ...command },
-        why: `the replica on ${peer} is suspect, and DRBD has marked what it lacks`,
-      }
-    : { kind: 'run', command: { kind: 'copy-all', ...command }, why: `the replica on ${peer} is suspect, and no marks show what it lacks` }
+  const volumes = resource.volumes.map(({ volume }) => volume)
+  const why =
+    target === kept
+      ? `DRBD has kept its marks for ${peer}, as it does after a blackout`
+      : `the replica on ${peer} is suspect, and ${marked ? 'DRBD has marked' : 'no marks show'} what it lacks`
+  return {
+    kind: 'run',
+    command: { kind: target === inFull ? 'copy-all' : 'copy-marked', resource: resource.name, peer, peerNodeId, volumes },
+    why,
+  }
 }
 
 /** What the peer's own agent says of its replica. */
@@ -121,6 +129,24 @@ function mayCopyMarks(view: RepairView, connection: Connection): boolean {
       ? hasMarks || markedKib(connection) > 0 || hasHangingWrite(view, peer)
       : suspicion === 'full' && markedKib(connection) > 0 && isConnectedUpToDate(connection) && isFirstSource(view, ends)
   return isDue && !isOrdered && reachesWriters(view, ends)
+}
+
+/** Both replicas are current, so they differ only in writes that were never acknowledged. This waits until a suspicion would have shown. */
+function mayCopyKeptMarks(view: RepairView, connection: Connection): boolean {
+  const { resource, self, reportOf, currentReplicas } = view
+  const { peer } = connection
+  if (view.keptMarks?.has(peer) !== true || view.suspects.size > 0 || view.lastCopy !== undefined) return false
+  const ends = reportOf(peer) ?? []
+  const isConfirmed = ends.some((end) => end.peer === self && end.isPeerUpToDate) && currentReplicas().has(peer)
+  const isCalm = !resource.connections.some((one) => view.isJustBack(one.peer)) && reachesWriters(view, ends)
+  return isConfirmed && isCalm && !resource.connections.some((one) => copiesFirst(view, one)) && view.mayCopyKeptMarks?.() === true
+}
+
+/** One replica at a time is a source. A Primary goes first because it is never a target, and the others follow by name. */
+function copiesFirst({ resource, self, reportOf }: RepairView, { peer, peerRole }: Connection): boolean {
+  const isSecondary = (node: string): boolean => (node === self ? resource.role : connectionTo(resource, node)?.peerRole) === 'Secondary'
+  const hasMarks = reportOf(peer)?.some((end) => end.repair?.hasMarks === true && isSecondary(end.peer)) === true
+  return hasMarks && resource.role !== 'Primary' && (peerRole === 'Primary' || peer < self)
 }
 
 function mayCopyAll(view: RepairView, connection: Connection): boolean {

@@ -69,7 +69,7 @@ export interface PlanFacts {
   readonly stalls: Stalls
   readonly refusals: Refusals
   /** Undefined while repairs are turned off or suspended. */
-  readonly copies: Pick<RepairView, 'mayCopyInFull' | 'lastCopy' | 'wasJustSuspect'> | undefined
+  readonly copies: Pick<RepairView, 'mayCopyInFull' | 'mayCopyKeptMarks' | 'lastCopy' | 'wasJustSuspect'> | undefined
   /** See `takeTurnToReconnect`. */
   readonly dueBitmapUuid: () => readonly [peer: string, BitmapUuid] | undefined
   readonly acked: KeptReplicas['acked']
@@ -276,7 +276,7 @@ export function repairView(facts: PlanFacts, membership: Membership, resource: R
     ({ peer, connectionState }) =>
       connectionState !== 'Connected' && saved.memory?.get(peer)?.primaryInEpoch !== undefined && isVoterIn(membership, peer),
   )
-  const { mayCopyInFull = () => false, lastCopy, wasJustSuspect } = copies ?? {}
+  const { mayCopyInFull = () => false, mayCopyKeptMarks, lastCopy, wasJustSuspect } = copies ?? {}
   return {
     resource,
     shown,
@@ -285,6 +285,8 @@ export function repairView(facts: PlanFacts, membership: Membership, resource: R
     reportOf,
     currentReplicas,
     mayCopyInFull,
+    mayCopyKeptMarks,
+    keptMarks: saved.keptMarks,
     lastCopy,
     wasJustSuspect,
     awaitsWriter,

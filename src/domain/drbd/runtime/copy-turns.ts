@@ -1,4 +1,4 @@
-/** Gives out the turns for full copies and for planned reconnects. Each leaves a volume unprotected, so a node does one at a time. */
+/** Gives out the turns for copies that can wait, and for planned reconnects. Each leaves a volume unprotected, so a node does one at a time. */
 import type { StorageEntry } from '../../../consensus/wire/storage-report.ts'
 import { type BitmapUuid, isDue } from '../volume/bitmap-uuids.ts'
 import type { UpVolume } from './volume.ts'
@@ -22,6 +22,10 @@ export function takeTurnToCopy(volume: UpVolume, all: readonly UpVolume[], ofTar
     all.every((other) => other === volume || !(other.isCopying(nowMs) || goesFirst(other)))
   )
 }
+
+/** Any other copy or resync of this node goes first. */
+export const hasTurnForKeptMarks = (volume: UpVolume, all: readonly UpVolume[], nowMs: number): boolean =>
+  all.every((other) => other === volume || !other.isResyncing(nowMs))
 
 /** @returns the connection of this volume whose bitmap UUID may be checked or cleared now */
 export function takeTurnToReconnect(volume: UpVolume, all: readonly UpVolume[], nowMs: number): readonly [string, BitmapUuid] | undefined {

@@ -4,6 +4,7 @@ import { isCurrentReplica } from '../../../consensus/wire/storage-report.ts'
 import { SUSPICION_SETTLE_MS } from '../times.ts'
 import { type AccusationReading, accusedInFull, nextAccusations, nextKeepers, suspectPeers, unseenTargets } from '../volume/accusations.ts'
 import { nextBitmapUuids } from '../volume/bitmap-uuids.ts'
+import { nextKeptMarks } from '../volume/kept-marks.ts'
 import { isWriting, nextMirrors, unseenCompletions } from '../volume/old-generation.ts'
 import { nextProgress } from '../volume/resync-progress.ts'
 import type { SavedVolume } from '../volume/saved-volume.ts'
@@ -23,6 +24,8 @@ export type RepairFacts = Omit<
   /** Whether this agent may close and open the connection to that peer, if nothing is wrong with the volume. */
   readonly mayReconnect?: (peer: string) => boolean
   readonly hasResyncLimit?: boolean
+  /** See kept-marks.ts. */
+  readonly keepsMarks?: boolean
   /** The priority of the volume's pods on this node. */
   readonly ownPriority?: () => number
 }
@@ -80,11 +83,13 @@ export function reviewRepair(volume: UpVolume, volumes: Volumes, facts: RepairFa
   const targets = suspicion ? unseenTargets(reading, (peer) => suspects.has(peer)) : []
   const resync = nextProgress(volume.resync, resource, nowMs)
   const stalls = nextStalls(volume.stalls, reading, resync)
+  const keptMarks = facts.keepsMarks === true ? nextKeptMarks(saved, reading) : undefined
   const change = {
     ...accusations,
     accused: accusedInFull(accusations.accused, targets, nowMs),
     ...nextUnsavedMarks(saved, reading, volume.shown),
     lostMarks,
+    keptMarks,
     keepers,
     mirrors,
     suspicion,
@@ -94,7 +99,7 @@ export function reviewRepair(volume: UpVolume, volumes: Volumes, facts: RepairFa
       suspicion?.kind === 'full' ? undefined : saved.differing,
       stalls,
       reading,
-      suspicion !== undefined || suspects.size > 0,
+      (peer) => suspicion !== undefined || suspects.size > 0 || keptMarks?.has(peer) === true,
     ),
   } satisfies Partial<SavedVolume>
   volumes.change(volume, change, !isSameData(repairAsJson(saved), repairAsJson({ ...saved, ...change })))

@@ -7,6 +7,7 @@ import type { YesOrNo } from '../../../consensus/protocol/reasons.ts'
 import { entriesFor, type StorageEntry } from '../../../consensus/wire/storage-report.ts'
 import type { Env } from '../../env.ts'
 import type { KnownDrbd } from '../adapter/drbdsetup.ts'
+import { hasNewHandshake } from '../adapter/version.ts'
 import { type FreezeJudgement, isFreezing, judgeFreezeMode } from '../volume/freeze-mode.ts'
 import { frozenWriter } from '../volume/frozen-writers.ts'
 import { nextHeldWrite } from '../volume/hanging-writes.ts'
@@ -36,7 +37,7 @@ import { unreadyReplicas } from '../plan/hold.ts'
 import { nextNewGeneration } from '../plan/new-generation.ts'
 import { fencedPeers, type PlanFacts, reportOn, verdictOf } from '../plan/views.ts'
 import { readAtMsOf } from '../adapter/snapshot.ts'
-import { takeTurnToCopy, takeTurnToReconnect } from './copy-turns.ts'
+import { hasTurnForKeptMarks, takeTurnToCopy, takeTurnToReconnect } from './copy-turns.ts'
 import { type DrbdHost, hasFirewall } from './host.ts'
 import type { PeerReports } from './peer-reports.ts'
 import type { PodVolumes } from './pod-volumes.ts'
@@ -155,6 +156,7 @@ export class VolumeReview {
       mayReconnect: (peer) => [this.#self, peer].every(isVoter) && this.mayRepair() && !state.brakes.isDryRun && !mayMigrate(),
       hasOldFormat: this.hasOldFormat(),
       hasResyncLimit: snapshot.hasResyncLimit === true,
+      keepsMarks: hasNewHandshake(this.#options.host.facts().version),
       ownPriority: () => this.#options.priorities?.priorityOf(name) ?? 0,
       nowMs,
     })
@@ -278,6 +280,7 @@ export class VolumeReview {
     const hasJoined = state().epoch.own?.incarnation === state().self.incarnation
     const mayCopyInFull = (peer: string): boolean =>
       takeTurnToCopy(volume, volumes.up, peers.all.complete.get(peer as NodeId)?.entries ?? [], nowMs())
+    const mayCopyKeptMarks = (): boolean => hasTurnForKeptMarks(volume, volumes.up, nowMs())
     const wasJustSuspect = nowMs() - volume.suspectAtMs < SUSPICION_SETTLE_MS
     return {
       state: state(),
@@ -286,7 +289,8 @@ export class VolumeReview {
       unready: volume.unready,
       stalls: volume.stalls,
       refusals: volume.refusals,
-      copies: hasJoined && this.mayRepair() ? { lastCopy: volume.lastCopy(nowMs()), mayCopyInFull, wasJustSuspect } : undefined,
+      copies:
+        hasJoined && this.mayRepair() ? { lastCopy: volume.lastCopy(nowMs()), mayCopyInFull, mayCopyKeptMarks, wasJustSuspect } : undefined,
       dueBitmapUuid: () => takeTurnToReconnect(volume, volumes.up, nowMs()),
       acked: volumes.acked,
       reports: peers.all,

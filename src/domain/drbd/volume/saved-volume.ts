@@ -63,6 +63,8 @@ export interface SavedVolume extends Accusations, UnsavedMarks {
   readonly keepers?: ReadonlyMap<string, string> | undefined
   /** See `nextDiffering`. */
   readonly differing?: ReadonlySet<string> | undefined
+  /** See kept-marks.ts. */
+  readonly keptMarks?: ReadonlySet<string> | undefined
   readonly staleMarks?: StaleMarks | undefined
   /** Set while it is a diskless Primary. */
   readonly mirrors?: Mirrors | undefined

@@ -224,7 +224,7 @@ test('lasting marks show a difference, which a reconnect does not end and a copy
       before ? new Set(['b1']) : undefined,
       after([resource, 0]),
       repairReading('a1', resource, { previous: marked, nowMs }),
-      isRepaired,
+      () => isRepaired,
     ) !== undefined
   expect([differs(false, marked, 9_999), differs(false, marked, 10_000), differs(false, marked, 10_000, true)]).toEqual([
     false,

@@ -158,13 +158,13 @@ const hasLastingMarks = (stall: Stall | undefined, nowMs: number): boolean =>
 /**
  * The peers whose replica has differed from this one without a suspicion, as after an online verify. This is saved, because a reconnect
  * erases the marks and not the difference. It ends when those marks are copied, or with the next verify.
- * @param isRepaired some replica is suspect, so its repair covers the marks
+ * @param isRepaired whether a copy will cover the marks for that peer
  */
 export function nextDiffering(
   before: ReadonlySet<string> | undefined,
   stalls: Stalls,
   reading: RepairReading,
-  isRepaired: boolean,
+  isRepaired: (peer: string) => boolean,
 ): ReadonlySet<string> | undefined {
   const { resource, previous, nowMs } = reading
   const differs = (connection: Connection): boolean => {
@@ -173,7 +173,7 @@ export function nextDiffering(
       resource.resyncs !== previous?.resyncs || connection.resyncs !== was?.resyncs || isIn(connection, 'SyncSource', 'SyncTarget')
     const isCopied = isResynced && was !== undefined && isConnectedUpToDate(was) && was.losses === connection.losses
     const isKept = before?.has(connection.peer) === true && !isCopied && !isNew(connection.signals?.verified, reading)
-    return !isDisklessPeer(connection) && (isKept || (!isRepaired && hasLastingMarks(stalls.get(connection.peer), nowMs)))
+    return !isDisklessPeer(connection) && (isKept || (!isRepaired(connection.peer) && hasLastingMarks(stalls.get(connection.peer), nowMs)))
   }
   const peers = resource.connections.filter(differs).map(({ peer }) => peer)
   return peers.length > 0 ? new Set(peers) : undefined

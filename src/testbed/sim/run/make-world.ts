@@ -193,12 +193,12 @@ function datastoreOf({ datastore }: WorldOptions, nodes: readonly SimNode[]): Si
 }
 
 function createVms(options: WorldOptions, nodes: readonly SimNode[]): readonly SimVm[] {
-  const { storage, isFreezeMode, hasReconnectRaces, outdatesAtResume, vms } = options
+  const { storage, isFreezeMode, hasReconnectRaces, hasNewHandshake, vms } = options
   const names = nodes.map(({ name }): string => name)
   const indexOf = (name: string): number => names.indexOf(name)
   const rooms = nodes.map((node) => node.room)
   const hasFencing = (a: number, b: number): boolean => isFreezeMode && (storage?.fencing !== 'between-rooms' || rooms[a] !== rooms[b])
-  const settings = { isFreezeMode, hasFencing, hasQuorum: storage?.hasQuorum === true, hasReconnectRaces, outdatesAtResume }
+  const settings = { isFreezeMode, hasFencing, hasQuorum: storage?.hasQuorum === true, hasReconnectRaces, hasNewHandshake }
   const plans = storage?.volumes ?? pairsOn(names, vms)
   return plans.map((plan, vm) => {
     const home = indexOf(plan.home)

@@ -66,8 +66,8 @@ export interface WorldOptions {
   readonly fullCopyMs?: number
   /** DRBD's connections return in any order, and a writer may resume before it knows that a replica has become UpToDate. */
   readonly hasReconnectRaces?: boolean
-  /** The nodes run DRBD 9.3.5, of which the model has only that difference from 9.3.3. */
-  readonly outdatesAtResume?: boolean
+  /** The nodes run DRBD 9.3.5, of which the model has only two differences from 9.3.3. */
+  readonly hasNewHandshake?: boolean
   /** The share of DRBD commands that fail, until the repair. */
   readonly commandFailureRate?: number
 }

@@ -180,6 +180,9 @@ export function rebootMesh(mesh: Mesh, node: number): boolean {
   // DRBD resyncs the last writes of a crashed writer that has a disk.
   if (side.disk === 'Diskless') leaveUnsharedWrite(mesh, side, false)
   closeMesh(mesh, node)
+  // A replica that had a writer marks its activity log. That matters only where a handshake keeps the marks.
+  if (mesh.hasNewHandshake === true && side.ends.some(({ connection, isPeerPrimary }) => connection === 'Connected' && isPeerPrimary))
+    for (const end of side.ends) if (meshSideOn(mesh, end.peer)?.part === 'replica') end.marks ||= 1
   const isSure = side.ends.every((end) => !end.isLocked || end.isPeerOutdated || meshSideOn(mesh, end.peer)?.part !== 'replica')
   if (side.disk === 'UpToDate' && !isSure) side.disk = 'Consistent'
   for (const end of side.ends) {

@@ -483,7 +483,7 @@ function joinDisks(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): bo
   if (target === undefined && a.disk === 'Inconsistent') return true
   if (target === undefined) {
     for (const side of [a, b]) if (hasGap(side)) side.isGapHidden = true
-    clearMarks(mesh, a, b)
+    if (mesh.hasNewHandshake !== true || [a.disk, b.disk].some((disk) => disk !== 'Consistent')) clearMarks(mesh, a, b)
     return true
   }
   if (target.isPrimary && target.isHanging && (target.disk !== 'Inconsistent' || hasDoomedWrite(mesh, target))) {
@@ -553,7 +553,7 @@ function isOutOfReach(mesh: Mesh, side: MeshSide): boolean {
   const near = linkedPeers(mesh, side)
   // DRBD 9.3.3 overlooks a replica that was connected to its peer before the writer returned.
   const isOverlooked = (far: MeshSide): boolean =>
-    mesh.outdatesAtResume !== true && far.leftOut?.includes(side.node) === true && !side.isGapHidden
+    mesh.hasNewHandshake !== true && far.leftOut?.includes(side.node) === true && !side.isGapHidden
   const isMissed = (far: MeshSide): boolean => far !== side && far.isPrimary && !near.includes(far) && !isOverlooked(far)
   return near.some((peer) => linkedPeers(mesh, peer).some(isMissed))
 }
@@ -580,7 +580,7 @@ function outdate(mesh: Mesh, side: MeshSide): void {
   if (mesh.hasReconnectRaces !== true || side.hasJustLostWriter !== true) return
   for (const writer of linkedPeers(mesh, side).flatMap((peer) => linkedPeers(mesh, peer))) {
     const end = writer.isPrimary && !linkedPeers(mesh, side).includes(writer) ? endTo(writer, side.node) : undefined
-    if (!end || (mesh.outdatesAtResume === true && writer.leftOut?.includes(side.node) === true)) continue
+    if (!end || (mesh.hasNewHandshake === true && writer.leftOut?.includes(side.node) === true)) continue
     end.isPeerOutdated = true
     if (writer.newGeneration === 'due' && absentReplicas(mesh, writer).every(({ isPeerOutdated }) => isPeerOutdated))
       writer.newGeneration = undefined

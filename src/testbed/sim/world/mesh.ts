@@ -200,8 +200,11 @@ export interface Mesh extends WriteHistory {
   readonly hasQuorum: boolean
   /** DRBD has the faults that the order of reconnects can cause. */
   readonly hasReconnectRaces?: boolean | undefined
-  /** Seen on DRBD 9.3.5: a diskless writer that regains one replica outdates those that are connected to it, and stays frozen for them. */
-  readonly outdatesAtResume?: boolean | undefined
+  /**
+   * Seen on DRBD 9.3.5: a diskless writer that regains one replica outdates those that are connected to it, and stays frozen for them.
+   * And two Consistent replicas keep their marks when they meet.
+   */
+  readonly hasNewHandshake?: boolean | undefined
   sides: MeshSide[]
   isMigrating: boolean
   /** What LINSTOR last applied. */
@@ -294,7 +297,7 @@ export function createMesh(
   identity: Pick<Mesh, 'vm' | 'name' | 'minor'>,
   { home, replicas, tieBreaker }: MeshLayout,
   nodes: readonly number[],
-  options: Pick<Mesh, 'isFreezeMode' | 'hasFencing' | 'hasQuorum' | 'hasReconnectRaces' | 'outdatesAtResume'>,
+  options: Pick<Mesh, 'isFreezeMode' | 'hasFencing' | 'hasQuorum' | 'hasReconnectRaces' | 'hasNewHandshake'>,
 ): Mesh {
   const users = [home].filter((node) => !replicas.includes(node) && node !== tieBreaker)
   const sides = [
