@@ -43,6 +43,25 @@ test('a fenced replica stays out while it is connected to a frozen writer', asyn
   expect(site.world.volumes.map((volume) => meshSideOn(volume, 0)?.disk)).toEqual(Array.from({ length: 4 }, () => 'UpToDate'))
 })
 
+test('a survivor that has rebooted still keeps a fenced replica out while that is connected to a frozen writer', async () => {
+  const volumes = [{ home: 'b2', replicas: ['a1', 'b1'] }]
+  const site = new Site({ nodesOfRooms: [4, 2], hasReconnectRaces: true, rebootMs: [2_000, 2_000], volumes })
+  await site.wait(10_000)
+  site.apply({ kind: 'leave', target: 'b2', backMs: 120_000 })
+  await site.wait(2_000)
+  for (const to of ['a', 'witness', 'api']) site.apply({ kind: 'cut', from: 'b', to, isOneWay: false })
+  site.apply({ kind: 'cut', from: 'a', to: 'api', isOneWay: false })
+  await site.wait(40_000)
+  for (const kind of ['power-off', 'power-on'] as const) site.apply({ kind, target: 'a1' })
+  await site.wait(10_000)
+  for (const other of ['a', 'witness']) site.apply({ kind: 'heal', between: ['b1', other] })
+  await site.wait(20_000)
+  expect(meshSideOn(site.world.volumes[0] as Mesh, 0)?.disk).toBe('UpToDate')
+  site.apply({ kind: 'heal' })
+  await site.wait(90_000)
+  expect(site.harm([])).toMatchObject({ violations: [], down: 0 })
+})
+
 test('a replica that learns of its fence after the writer does not accuse the survivor', async () => {
   const volumes = Array.from({ length: 12 }, () => ({ home: 'b2', replicas: ['a1', 'b1'] }))
   const site = new Site({ seed: 1, nodesOfRooms: [2, 2], hasReconnectRaces: true, volumes })

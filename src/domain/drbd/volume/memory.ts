@@ -59,6 +59,10 @@ export interface PeerMemory extends ConnectionIdentity {
 export const isConfirmed = (known: PeerMemory | undefined): boolean =>
   known?.confirmation === 'confirmed' || known?.confirmation === 'restored'
 
+/** When it was last connected. A reboot erases the role, and it may have changed before a loss that no agent saw. */
+export const mayHaveBeenPrimary = (known: PeerMemory | undefined): boolean =>
+  known?.primaryInEpoch !== undefined || known?.lostAtMs === -Infinity
+
 /** The local disk was UpToDate when the peer was last connected, and this node has not been fenced since. */
 export const isTrusted = (known: PeerMemory | undefined): boolean => isConfirmed(known) || known?.confirmation === 'unconfirmed'
 
