@@ -45,7 +45,7 @@ describe('a peer that shuts down', () => {
   })
 })
 
-test('turning auto-promote on does not wait for a change of reads that fails', () => {
+test('turning auto-promote on does not wait for a failing command that turns reads on', () => {
   const facts = planFactsOf(first, { ...kept, unread: new Set(['b1']), isPromoteOff: true })
   const stepAfter = (failed) =>
     planned({ ...facts, failed }, { ...writer, role: 'Secondary' })

@@ -56,10 +56,11 @@ export function nextStep(facts: PlanFacts, snapshot: KnownDrbd, resource: Resour
     isOff: saved.isPromoteOff === true,
     survivorReport: (peer) => (state.epoch.fences.has(peer as NodeId) ? undefined : reportOn(facts, membership, resource.name, peer)),
   })
-  // A command that keeps failing takes turns with the next one.
+  // Commands that keep failing take turns. But no VM may open the volume while it could read a suspect replica.
   const first =
-    [reads, promotion].find((one) => one !== undefined && one.command.kind !== facts.failed) ??
+    (facts.failed === 'reads-on' && reads?.command.kind === 'reads-on' ? promotion : undefined) ??
     reads ??
+    (facts.failed === promotion?.command.kind ? undefined : promotion) ??
     (admitted === undefined || facts.failed !== undefined ? undefined : pause)
   // Only the cut of a fenced peer is more urgent.
   if (step.kind === 'run' && (!first || step.command.kind === 'disconnect-force')) return step
