@@ -248,6 +248,8 @@ export const isIn = ({ volumes }: Connection, ...states: readonly ReplicationSta
 /** This node is the target of a resync from the peer, which may be paused. */
 export const isResyncSource = (connection: Connection): boolean => isIn(connection, 'SyncTarget', 'PausedSyncT')
 
+export const isVerifying = (connection: Connection): boolean => isIn(connection, 'VerifyS', 'VerifyT')
+
 /** Whether `pause-sync` is in effect at this end. */
 export const isPausedHere = ({ volumes }: Connection): boolean =>
   volumes.length > 0 && volumes.every(({ resyncSuspended }) => resyncSuspended.includes('user'))

@@ -240,6 +240,7 @@ const volume: Full<SavedVolume> = {
   lostMarks: peers,
   differing: peers,
   keptMarks: peers,
+  hasVerifyMarks: true,
   mirrors: { peers: ['b1'], hasLostAll: true, late: { peer: 'b2', markedOn: 'b1' }, overwritten: ['b2'] },
   unread: peers,
   paused: peers,

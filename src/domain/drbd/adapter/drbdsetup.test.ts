@@ -77,11 +77,12 @@ const drbdWith = (change: Partial<DrbdConfiguration>): Drbd => {
 const until = (holds: () => void) => vi.waitFor(holds, { timeout: 30_000, interval: 20 })
 
 describe('DRBD on this node', () => {
-  test('is reported with the start time of the reading, its options and the helper', async () => {
+  test('is reported with the start time of the reading, its options, the helper and the version', async () => {
     program()
+    put('proc', 'version: 9.3.5 (api:2/proto:118-125)\n')
     const before = clock.nowMs()
     const snapshot = await drbdWith({}).refresh()
-    expect(snapshot).toMatchObject({ kind: 'known', usermodeHelper: 'disabled', problems: [] })
+    expect(snapshot).toMatchObject({ kind: 'known', usermodeHelper: 'disabled', version: '9.3.5', problems: [] })
     if (snapshot.kind !== 'known') return
     expect(snapshot.readAtMs).toBeGreaterThanOrEqual(before)
     expect(snapshot.resources).toHaveLength(3)

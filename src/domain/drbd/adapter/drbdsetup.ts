@@ -57,6 +57,8 @@ export interface KnownDrbd {
   /** Options in force; empty where they could not be read, and then `problems` says why. */
   readonly shown: readonly ShownResource[]
   readonly usermodeHelper: string | undefined
+  /** Of the kernel module. */
+  readonly version?: string | undefined
   /** The module's `max_parallel_resyncs` is set. */
   readonly hasResyncLimit?: boolean
   readonly problems: readonly string[]
@@ -329,12 +331,13 @@ export class LocalDrbd implements Drbd {
   }
 
   async #readOptions(before: KnownDrbd | undefined): Promise<Omit<KnownDrbd, 'kind' | 'readAtMs' | 'resources'>> {
-    const { usermodeHelperFile } = this.#configuration
+    const { procDrbd, usermodeHelperFile } = this.#configuration
     const limitFile = join(dirname(usermodeHelperFile), 'max_parallel_resyncs')
     const shownAtMs = this.#nowMs()
     const problems: string[] = []
     let shown: readonly ShownResource[] = []
     let usermodeHelper: string | undefined
+    let version: string | undefined
     let hasResyncLimit = true
     try {
       shown = reusing(before?.shown, this.#allOptions.parse(await this.#runner.ask('show')))
@@ -342,12 +345,13 @@ export class LocalDrbd implements Drbd {
       problems.push(messageOf(error))
     }
     try {
+      version = /^version: (\S+)/.exec(readFileSync(procDrbd, 'utf8'))?.[1]
       usermodeHelper = readFileSync(usermodeHelperFile, 'utf8').trim()
       hasResyncLimit = exists(limitFile) && Number(readFileSync(limitFile, 'utf8')) !== 0
     } catch (error) {
       problems.push(messageOf(error))
     }
-    return { shownAtMs, shown, usermodeHelper, hasResyncLimit, problems }
+    return { shownAtMs, shown, usermodeHelper, version, hasResyncLimit, problems }
   }
 
   async #status(name?: string): Promise<readonly Resource[]> {

@@ -400,6 +400,8 @@ describe('kept marks', () => {
     ['a replica is suspect', { suspects: new Map([['b2', 'full']]) }],
     ['the writer has just connected', { isJustBack: (peer) => peer === 'a2' }],
     ['the other replica does not reach the writer', { reportOf: () => [storageEntry('a1')] }],
+    ['a node is away, which may be a frozen writer', { resource: volumeWith({ b1: MARKED, a2: { ...WRITER, ...AWAY } }) }],
+    ['a migration may be prepared', { shown: undefined }],
     ['a copy was just ordered', { lastCopy: { kind: 'copy-marked', peer: 'b2' } }],
     ['it is the turn of another volume', { mayCopyKeptMarks: () => false }],
   ])('are not copied while %s', (_, change) => {

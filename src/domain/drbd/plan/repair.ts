@@ -6,6 +6,7 @@ import {
   type Connection,
   connectionTo,
   hasDisk,
+  isAllConnected,
   isComplete,
   isConnectedUpToDate,
   isDiskless,
@@ -19,7 +20,7 @@ import {
   type Resource,
 } from '../model.ts'
 import type { BitmapUuid } from '../volume/bitmap-uuids.ts'
-import { isFreezing, optionsOf } from '../volume/freeze-mode.ts'
+import { isFreezing, mayMigrate, optionsOf } from '../volume/freeze-mode.ts'
 import { isRetryDue, type Refusals } from '../volume/refusals.ts'
 import { accusationIn } from '../volume/suspicion.ts'
 import { needsReconnect, type Stalls } from '../volume/stalls.ts'
@@ -38,7 +39,7 @@ export interface RepairView {
   /** Whether it is this volume's turn for a full copy, here and on that peer. */
   readonly mayCopyInFull: (peer: string) => boolean
   /** The same for a copy of kept marks. */
-  readonly mayCopyKeptMarks?: (() => boolean) | undefined
+  readonly mayCopyKeptMarks?: ((peer: string) => boolean) | undefined
   /** See ../volume/kept-marks.ts. */
   readonly keptMarks?: ReadonlySet<string> | undefined
   /** The copy that this agent ordered a moment ago. The report of its target does not show it yet. */
@@ -138,8 +139,10 @@ function mayCopyKeptMarks(view: RepairView, connection: Connection): boolean {
   if (view.keptMarks?.has(peer) !== true || view.suspects.size > 0 || view.lastCopy !== undefined) return false
   const ends = reportOf(peer) ?? []
   const isConfirmed = ends.some((end) => end.peer === self && end.isPeerUpToDate) && currentReplicas().has(peer)
-  const isCalm = !resource.connections.some((one) => view.isJustBack(one.peer)) && reachesWriters(view, ends)
-  return isConfirmed && isCalm && !resource.connections.some((one) => copiesFirst(view, one)) && view.mayCopyKeptMarks?.() === true
+  // An absent node may be a frozen writer, and the copy could overwrite its pending write.
+  const isSteady = isAllConnected(resource) && !resource.connections.some((one) => view.isJustBack(one.peer))
+  const isCalm = isSteady && reachesWriters(view, ends) && !mayMigrate(view.shown)
+  return isConfirmed && isCalm && !resource.connections.some((one) => copiesFirst(view, one)) && view.mayCopyKeptMarks?.(peer) === true
 }
 
 /** One replica at a time is a source. A Primary goes first because it is never a target, and the others follow by name. */

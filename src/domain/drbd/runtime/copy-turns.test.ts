@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { volumesOf } from '../../../../test/support/drbd-node.ts'
 import { volumeWith } from '../../../../test/support/repair-readings.ts'
 import { storageEntry } from '../../../../test/support/storage-entry.ts'
-import { takeTurnToCopy, takeTurnToReconnect } from './copy-turns.ts'
+import { hasTurnForKeptMarks, takeTurnToCopy, takeTurnToReconnect } from './copy-turns.ts'
 import type { UpVolume } from './volume.ts'
 
 /** The replica of each on b1 needs a full copy. */
@@ -37,6 +37,14 @@ test('a volume whose copy keeps failing holds up no other', () => {
   const all = suspected(100, 0)
   Object.assign(all[0] ?? {}, { failure: 'refused' })
   expect(turnsAt(0, all)[1]).toBe(true)
+})
+
+test('kept marks wait for any resync of this node or the target, even a paused one', () => {
+  const [volume, other] = suspected(0, 0) as readonly [UpVolume, UpVolume]
+  const hasTurn = (ofTarget = []) => hasTurnForKeptMarks(volume, [volume, other], ofTarget, 0)
+  expect([hasTurn(), hasTurn([storageEntry('a2', { repair: { isIncomplete: true } })])]).toEqual([true, false])
+  Object.assign(other, { resource: volumeWith({ b1: { replicationState: 'PausedSyncS', peerDiskState: 'Inconsistent' } }) })
+  expect(hasTurn()).toBe(false)
 })
 
 test('one volume is reconnected at a time, and the next one waits until that has ended', () => {

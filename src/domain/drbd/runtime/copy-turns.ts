@@ -23,9 +23,14 @@ export function takeTurnToCopy(volume: UpVolume, all: readonly UpVolume[], ofTar
   )
 }
 
-/** Any other copy or resync of this node goes first. */
-export const hasTurnForKeptMarks = (volume: UpVolume, all: readonly UpVolume[], nowMs: number): boolean =>
-  all.every((other) => other === volume || !other.isResyncing(nowMs))
+/** Any other copy or resync of either node goes first. */
+export const hasTurnForKeptMarks = (
+  volume: UpVolume,
+  all: readonly UpVolume[],
+  ofTarget: readonly StorageEntry[],
+  nowMs: number,
+): boolean =>
+  ofTarget.every(({ repair }) => repair?.isIncomplete !== true) && all.every((other) => other === volume || !other.isResyncing(nowMs))
 
 /** @returns the connection of this volume whose bitmap UUID may be checked or cleared now */
 export function takeTurnToReconnect(volume: UpVolume, all: readonly UpVolume[], nowMs: number): readonly [string, BitmapUuid] | undefined {

@@ -66,8 +66,7 @@ describe.runIf(mayUnshare)('in a pod network', () => {
       net.connect({ localAddress: '192.0.2.' + from, host: '192.0.2.' + to, port }).on('error', ({ code }) => code === 'ECONNREFUSED' && console.log([from, to, port].join()))
       setTimeout(() => setImmediate(process.exit), 300)`
     const passing = () => inside(process.execPath, '-e', probe).trim().split('\n').toSorted()
-    const drbd = { hostProc, procDrbd: script('drbd', ''), nft: script('nft', `exec nsenter --net=${namespace} nft "$@"`) }
-    writeFileSync(drbd.procDrbd, 'version: 9.2.18 (api:2/proto:118-124)\n')
+    const drbd = { hostProc, nft: script('nft', `exec nsenter --net=${namespace} nft "$@"`) }
     const start = () => new DrbdHost({ drbd, stateDirectory: folder, isDryRun: false })
     const fenced = planFactsOf(fencing(first, 'b1'), keptAfter(resource))
     review(start(), snapshot, fenced)
@@ -97,7 +96,7 @@ describe.runIf(mayUnshare)('in a pod network', () => {
     await until(() => {
       review(host, snapshot, planFactsOf(first, keptAfter(resource)))
       expect(inside('nft', 'list', 'ruleset')).toBe('')
-      expect(host.facts()).toEqual({ version: '9.2.18', network: 'pod' })
+      expect(host.facts()).toEqual({ network: 'pod' })
     })
     expect(passing()).toHaveLength(4)
     await until(() => expect(readFileSync(join(folder, 'drbd-blocked.json'), 'utf8')).toBe('[]'))
@@ -105,7 +104,7 @@ describe.runIf(mayUnshare)('in a pod network', () => {
 })
 
 test('reports a namespace that it cannot find, and a firewall that does not work', async () => {
-  const drbd = { hostProc: '/nonexistent', procDrbd: '/nonexistent', nft: 'false' }
+  const drbd = { hostProc: '/nonexistent', nft: 'false' }
   const host = new DrbdHost({ drbd, stateDirectory: '/nonexistent', isDryRun: false })
   review(host, snapshot, planFactsOf(first, keptAfter(resource)))
   await until(() => expect(host.facts()).toEqual({ network: 'unreachable', firewallProblem: 'false exited with 1: ' }))
@@ -113,28 +112,13 @@ test('reports a namespace that it cannot find, and a firewall that does not work
 
 test('reports that nothing can be blocked if no connection has a known address', () => {
   const host = new DrbdHost({
-    drbd: { hostProc: '/nonexistent', procDrbd: '/nonexistent', nft: 'true' },
+    drbd: { hostProc: '/nonexistent', nft: 'true' },
     stateDirectory: '',
     isDryRun: true,
   })
   const shown = snapshot.shown.map((one) => ({ ...one, connections: one.connections.map((connection) => ({ ...connection, paths: [] })) }))
   review(host, { ...snapshot, shown }, planFactsOf(first, keptAfter(resource)))
   expect(host.facts().firewallProblem).toBe('drbdsetup shows no IP address for any connection')
-})
-
-test('the first review plans with the version of DRBD', () => {
-  const folder = mkdtempSync(join(tmpdir(), 'roomfence-host-'))
-  onTestFinished(() => rmSync(folder, { recursive: true }))
-  const drbd = { hostProc: '/nonexistent', procDrbd: join(folder, 'drbd'), nft: 'off' }
-  writeFileSync(drbd.procDrbd, 'version: 9.3.5 (api:2/proto:118-125)\n')
-  const host = new DrbdHost({ drbd, stateDirectory: folder, isDryRun: true })
-  const facts = planFactsOf(first, keptAfter(resource))
-  const versions = []
-  host.review(snapshot, facts, () => {
-    versions.push(host.facts().version)
-    return facts
-  })
-  expect(versions).toEqual(['9.3.5'])
 })
 
 test('a hold relies on the firewall only if that works, and DRBD is not in a pod network', () => {

@@ -17,7 +17,7 @@ import type { Volumes } from './volumes.ts'
 
 export type RepairFacts = Omit<
   AccusationReading,
-  'resource' | 'previous' | 'isSuspect' | 'isChosenOver' | 'isRemembered' | 'isJustDemoted'
+  'resource' | 'previous' | 'isSuspect' | 'isChosenOver' | 'isRemembered' | 'isJustDemoted' | 'keptMarks'
 > & {
   /** Whether an operator has accepted this replica for the present fence of that peer. */
   readonly isApprovedOver: (peer: string) => boolean
@@ -48,6 +48,7 @@ export function reviewRepair(volume: UpVolume, volumes: Volumes, facts: RepairFa
   // DRBD also marks the recent writes of a lost Primary, which every replica has.
   const isLostWriter = ({ peer, peerRole }: Connection): boolean => peerRole === 'Primary' && !isConnectedTo(resource, peer)
   if (previous?.connections.some(isLostWriter)) volume.demotedAtMs = -Infinity
+  const { keptMarks, hasVerifyMarks } = facts.keepsMarks === true ? nextKeptMarks(saved, { resource, previous, reportOf, wasLost }) : {}
   const reading = {
     self,
     reportOf,
@@ -60,6 +61,7 @@ export function reviewRepair(volume: UpVolume, volumes: Volumes, facts: RepairFa
     resource,
     previous,
     lastUpToDate,
+    keptMarks,
     isSuspect: saved.suspicion !== undefined,
     // If an operator has chosen both, both become suspect, and the next choice counts.
     isChosenOver: (peer: string) =>
@@ -83,13 +85,13 @@ export function reviewRepair(volume: UpVolume, volumes: Volumes, facts: RepairFa
   const targets = suspicion ? unseenTargets(reading, (peer) => suspects.has(peer)) : []
   const resync = nextProgress(volume.resync, resource, nowMs)
   const stalls = nextStalls(volume.stalls, reading, resync)
-  const keptMarks = facts.keepsMarks === true ? nextKeptMarks(saved, reading) : undefined
   const change = {
     ...accusations,
     accused: accusedInFull(accusations.accused, targets, nowMs),
     ...nextUnsavedMarks(saved, reading, volume.shown),
     lostMarks,
     keptMarks,
+    hasVerifyMarks,
     keepers,
     mirrors,
     suspicion,

@@ -8,7 +8,7 @@ import { entriesFor, type StorageEntry } from '../../../consensus/wire/storage-r
 import type { Env } from '../../env.ts'
 import type { KnownDrbd } from '../adapter/drbdsetup.ts'
 import { hasNewHandshake } from '../adapter/version.ts'
-import { type FreezeJudgement, isFreezing, judgeFreezeMode } from '../volume/freeze-mode.ts'
+import { type FreezeJudgement, isFreezing, judgeFreezeMode, mayMigrate } from '../volume/freeze-mode.ts'
 import { frozenWriter } from '../volume/frozen-writers.ts'
 import { nextHeldWrite } from '../volume/hanging-writes.ts'
 import { isSameMemory, remember, wasConnected } from '../volume/memory.ts'
@@ -141,7 +141,6 @@ export class VolumeReview {
     const isWanted = (one: Connection): boolean =>
       [this.#self, one.peer].every(isVoter) && isFreezing(shown, one) && !volume.keepsClosed(one.peer)
     volume.refusals = nextRefusals(volume.refusals, resource, isWanted, nowMs)
-    const mayMigrate = (): boolean => shown?.connections.some(({ allowTwoPrimaries }) => allowTwoPrimaries !== false) ?? true
     reviewRepair(volume, volumes, {
       self: this.#self,
       reportOf,
@@ -153,10 +152,10 @@ export class VolumeReview {
         now !== undefined && saved.approval?.fences.has(peer) === true && approvedBy(saved.approval, now) !== undefined,
       isTakenOver: (peer) => now !== undefined && isSettled(verdict, now, peer),
       incarnationOf: (peer) => now && memberOf(now, peer as NodeId)?.incarnation,
-      mayReconnect: (peer) => [this.#self, peer].every(isVoter) && this.mayRepair() && !state.brakes.isDryRun && !mayMigrate(),
+      mayReconnect: (peer) => [this.#self, peer].every(isVoter) && this.mayRepair() && !state.brakes.isDryRun && !mayMigrate(shown),
       hasOldFormat: this.hasOldFormat(),
       hasResyncLimit: snapshot.hasResyncLimit === true,
-      keepsMarks: hasNewHandshake(this.#options.host.facts().version),
+      keepsMarks: hasNewHandshake(snapshot.version),
       ownPriority: () => this.#options.priorities?.priorityOf(name) ?? 0,
       nowMs,
     })
@@ -278,9 +277,9 @@ export class VolumeReview {
     }
     // Until a new state directory has joined, no peer tells it of a suspicion that the former one kept.
     const hasJoined = state().epoch.own?.incarnation === state().self.incarnation
-    const mayCopyInFull = (peer: string): boolean =>
-      takeTurnToCopy(volume, volumes.up, peers.all.complete.get(peer as NodeId)?.entries ?? [], nowMs())
-    const mayCopyKeptMarks = (): boolean => hasTurnForKeptMarks(volume, volumes.up, nowMs())
+    const reportOf = (peer: string) => peers.all.complete.get(peer as NodeId)?.entries ?? []
+    const mayCopyInFull = (peer: string): boolean => takeTurnToCopy(volume, volumes.up, reportOf(peer), nowMs())
+    const mayCopyKeptMarks = (peer: string): boolean => hasTurnForKeptMarks(volume, volumes.up, reportOf(peer), nowMs())
     const wasJustSuspect = nowMs() - volume.suspectAtMs < SUSPICION_SETTLE_MS
     return {
       state: state(),
@@ -311,7 +310,7 @@ export class VolumeReview {
       isNewGenerationDue: volume.newGeneration?.isDue === true,
       isKilled: volume.needsDemotion,
       hasFirewall: hasFirewall(host.facts()),
-      version: host.facts().version,
+      version: volumes.drbdVersion,
       failed: volume.failure?.kind,
     }
   }

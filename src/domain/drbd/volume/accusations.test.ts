@@ -105,6 +105,12 @@ describe('a peer is accused', () => {
     expect(need(marked, { previous: withB1({ peerDiskState: 'Inconsistent', outOfSyncKib: 4 }) })).toBe('marks')
   })
 
+  test('but not if those marks were kept at their handshake, and have not grown', () => {
+    const needAfter = (outOfSyncKib: number) =>
+      need(withB1({ outOfSyncKib }), { previous: withB1({ peerDiskState: 'Inconsistent', outOfSyncKib: 4 }), keptMarks: new Set(['b1']) })
+    expect([needAfter(4), needAfter(8)]).toEqual([undefined, 'marks'])
+  })
+
   test('in full if it missed the writes of a diskless writer without a fence, and returns without a resync', () => {
     const afterAbsence = (own: Parameters<typeof volumeWith>[1], a2: End) => {
       const away = withB1({ ...AWAY, outOfSyncKib: 4 }, own, a2)

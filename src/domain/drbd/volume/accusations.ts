@@ -29,6 +29,7 @@ import {
   isIncompletePeer,
   isSkippedPeer,
   isUndecidedPeer,
+  isVerifying,
   isWriterWithoutDisk,
   markedKib,
   type Resource,
@@ -80,6 +81,8 @@ export interface AccusationReading extends RepairReading {
   readonly wasWriter: (peer: string) => boolean
   /** The peer has, or may still have, a replica of the volume. */
   readonly isRemembered: (peer: string) => boolean
+  /** See kept-marks.ts. As they are after this reading. */
+  readonly keptMarks?: ReadonlySet<string> | undefined
   /** The cluster's format cannot carry an accusation. */
   readonly hasOldFormat?: boolean
   /** Identifies the state directory of a member. */
@@ -278,7 +281,7 @@ const isResynced = (connection: Connection, { previous }: RepairReading): boolea
  * Whether DRBD has marked a write for the peer since the previous reading. A replica also marks its recent writes when it loses the writer,
  * what it receives in a resync, and what a verify finds. None of these is a write that the peer missed.
  */
-function hasGainedMarks(connection: Connection, reading: RepairReading, isAway = false): boolean {
+function hasGainedMarks(connection: Connection, reading: AccusationReading, isAway = false): boolean {
   const { resource, previous } = reading
   const before = previous && connectionTo(previous, connection.peer)
   if (!before || !hasDisk(resource, 'UpToDate')) return false
@@ -287,7 +290,8 @@ function hasGainedMarks(connection: Connection, reading: RepairReading, isAway =
   if (!(hasJustMet ? isComplete(previous) : hasDisk(previous, 'UpToDate'))) return false
   // A complete resync leaves no mark. One from a third replica can, and only another copy clears those.
   const hasResyncEnded = !isAway && (hasDisk(before, 'Inconsistent') || isResynced(connection, reading))
-  if (markedKib(connection) <= (hasResyncEnded ? 0 : markedKib(before))) return false
+  const isOlder = !hasResyncEnded || reading.keptMarks?.has(connection.peer) === true
+  if (markedKib(connection) <= (isOlder ? markedKib(before) : 0)) return false
   const hasKeptWriter = (writer: Connection): boolean => {
     const was = connectionTo(previous, writer.peer)
     return was?.connectionState !== 'Connected' || (was.losses === writer.losses && writer.mayHaveFlapped !== true)
@@ -302,8 +306,6 @@ function hasGainedMarks(connection: Connection, reading: RepairReading, isAway =
   const isVerified = isNew(connection.signals?.verified, reading) || [before, connection].some(isVerifying)
   return isAway || (isConnectedUpToDate(connection) && !isVerified && !isSyncedFromHere(connection))
 }
-
-const isVerifying = ({ volumes }: Connection): boolean => volumes.some(({ replicationState }) => replicationState.startsWith('Verify'))
 
 /** Which writes the peer has missed since the previous reading. */
 function missedWrites(connection: Connection, reading: AccusationReading): MissedWrites {

@@ -2,7 +2,7 @@
 import { isDiskless, isDisklessPeer, isSkippedPeer, type Resource } from '../model.ts'
 import { isRefusedForGood, type Refusals } from './refusals.ts'
 import type { SavedVolume } from './saved-volume.ts'
-import { isStuckForGood, type Stalls } from './stalls.ts'
+import { hasLastingMarks, isStuckForGood, type Stalls } from './stalls.ts'
 import { repairAdvice } from './suspicion.ts'
 
 export interface Alarm {
@@ -70,6 +70,8 @@ export function alarmsOf({ resource, saved, suspects, unready, stalls, refusals 
         peer,
         `the writer of ${name} is frozen: DRBD has no connection to ${peer}, which is alive. Repair the storage network between them, and it resumes. If that network works, DRBD may be refusing the replica (docs/drbd-repairs.md#a-refused-connection)`,
       )
+    if (!facts.mayRepair && saved.keptMarks?.has(peer) === true && hasLastingMarks(stalls?.get(peer), facts.nowMs))
+      raise('replicas-differ', peer, `DRBD has kept marks for the replica of ${name} on ${peer}, as after a blackout: ${advice(peer)}`)
     if (isWriter && isSkippedPeer(connection)) accused.add(peer)
     if (isRefusedForGood(refusals?.get(peer), facts.nowMs))
       raise(

@@ -128,3 +128,7 @@ function warningsOf(shown: ShownResource | undefined, replicas: readonly Connect
   }
   return warnings
 }
+
+/** Whether LINSTOR has prepared a live migration, or that is unknown. */
+export const mayMigrate = (shown: ShownResource | undefined): boolean =>
+  shown?.connections.some(({ allowTwoPrimaries }) => allowTwoPrimaries !== false) ?? true

@@ -2,11 +2,12 @@ import { expect, test } from 'vitest'
 import { AWAY, type End, repairReading, volumeWith } from '../../../../test/support/repair-readings.ts'
 import { nextKeptMarks } from './kept-marks.ts'
 
-const B1 = new Set(['b1'])
+const KEPT = { keptMarks: new Set(['b1']) }
 const MARKED: End = { outOfSyncKib: 4 }
 const previous = volumeWith({ b1: MARKED })
-const isKept = (before, b1: End, change = {}) =>
-  nextKeptMarks(before, repairReading('a1', volumeWith({ b1 }), { previous, ...change })) !== undefined
+const next = (before, b1: End, change = {}, own = {}) =>
+  nextKeptMarks(before, repairReading('a1', volumeWith({ b1 }, own), { previous, ...change }))
+const isKept = (...given: Parameters<typeof next>) => next(...given).keptMarks !== undefined
 
 test('marks are kept marks only if they were there when the replicas connected', () => {
   expect(isKept({}, MARKED, { previous: undefined, wasLost: () => true })).toBe(true)
@@ -17,14 +18,25 @@ test('marks are kept marks only if they were there when the replicas connected',
 
 test('kept marks outlast a restart of the agent, and end with the marks or the connection', () => {
   const ends = [MARKED, {}, { ...AWAY, ...MARKED }]
-  expect(ends.map((b1) => isKept({ keptMarks: B1 }, b1, { previous: undefined }))).toEqual([true, false, false])
+  expect(ends.map((b1) => isKept(KEPT, b1, { previous: undefined }))).toEqual([true, false, false])
 })
 
 test.each([
   ['a verify runs', {}, { replicationState: 'VerifyT' }, {}],
+  ['a verify has just ended', {}, {}, { previous: volumeWith({ b1: { replicationState: 'VerifyS' } }) }],
   ['a verify has run since the previous reading', {}, { signals: { verified: 1 } }, {}],
-  ['the replicas are known to differ', { differing: B1 }, { losses: 1 }, {}],
-  ['only the other agent knows that they differ', {}, { losses: 1 }, { said: { b1: { repair: { isDiffering: true } } } }],
+  ['this replica is known to differ from another', { differing: new Set(['b2']) }, {}, {}],
+  ['only another agent knows of a difference', {}, {}, { said: { b1: { repair: { isDiffering: true } } } }],
+  ['a resync between the two runs', {}, { replicationState: 'SyncSource' }, {}],
+  ['a resync to the peer has run since the previous reading', {}, { signals: { resyncedTo: 1 } }, {}],
+  ['a resync from the peer has run since the previous reading', {}, { signals: { resyncedFrom: 1 } }, {}],
 ])('marks are not kept marks if %s', (_, before, b1, change) => {
-  expect(isKept({ keptMarks: B1, ...before }, { ...MARKED, ...b1 }, change)).toBe(false)
+  expect(isKept({ ...KEPT, ...before }, { ...MARKED, ...b1 }, change)).toBe(false)
+})
+
+test('the marks of a verify that a blackout interrupts are not kept marks', () => {
+  const verifying = next({}, { ...MARKED, replicationState: 'VerifyS' })
+  const booting = next(verifying, AWAY, { previous: undefined }, { disk: 'Diskless' })
+  expect(isKept(booting, MARKED, { wasLost: () => true })).toBe(false)
+  expect(isKept(next(booting, {}), MARKED, { wasLost: () => true })).toBe(true)
 })

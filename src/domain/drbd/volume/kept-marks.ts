@@ -4,29 +4,37 @@
  * After a blackout, each replica has marked every recently written block for the others. Older DRBD erases those marks when the replicas
  * meet, and newer DRBD keeps them. They show no fault, so they raise no alarm, and are copied (../plan/repair.ts).
  */
-import { type Connection, connectionTo, isIn, markedKib } from '../model.ts'
+import { type Connection, connectionTo, hasDisk, isIn, isVerifying, markedKib } from '../model.ts'
 import { type AccusationReading, unlessEmpty } from './accusations.ts'
-import { endTo, isNew } from './suspicion.ts'
+import { isNew } from './suspicion.ts'
 
-type Peers = ReadonlySet<string> | undefined
+export interface KeptMarks {
+  /** The peers for which this replica has had marks ever since they connected, without a resync between the two. */
+  readonly keptMarks?: ReadonlySet<string> | undefined
+  /** A verify may have set some of the present marks. Those outlast a handshake too, and nothing shows which replica is right. */
+  readonly hasVerifyMarks?: true | undefined
+}
 
-/**
- * @param before.differing a verify's marks outlast a handshake too, and nothing shows which replica is right
- * @returns the peers for which this replica has had marks ever since they connected
- */
 export function nextKeptMarks(
-  before: { readonly keptMarks?: Peers; readonly differing?: Peers },
-  reading: Pick<AccusationReading, 'resource' | 'previous' | 'self' | 'reportOf' | 'wasLost'>,
-): Peers {
-  const { resource, previous, self, reportOf, wasLost } = reading
+  before: KeptMarks & { readonly differing?: ReadonlySet<string> | undefined },
+  reading: Pick<AccusationReading, 'resource' | 'previous' | 'reportOf' | 'wasLost'>,
+): KeptMarks {
+  const { resource, previous, reportOf, wasLost } = reading
+  const marked = resource.connections.filter((one) => markedKib(one) > 0)
+  const isVerified = (one: Connection): boolean =>
+    isNew(one.signals?.verified, reading) || [one, previous && connectionTo(previous, one.peer)].some((end) => end && isVerifying(end))
+  // A disk that is not attached yet shows no marks.
+  const mayHaveMarks = marked.length > 0 || !hasDisk(resource, 'UpToDate')
+  if (marked.some(isVerified) || (before.hasVerifyMarks && mayHaveMarks)) return { keptMarks: undefined, hasVerifyMarks: true }
+  const knowsDifference = ({ peer }: Connection): boolean => reportOf(peer)?.ends.some(({ repair }) => repair?.isDiffering) === true
+  const isDisputed = before.differing !== undefined || resource.connections.some(knowsDifference)
   const hasJustMet = ({ peer, losses }: Connection): boolean =>
     wasLost(peer) || (previous !== undefined && connectionTo(previous, peer)?.losses !== losses)
-  const isVerified = (one: Connection): boolean =>
-    isNew(one.signals?.verified, reading) ||
-    isIn(one, 'VerifyS', 'VerifyT') ||
-    before.differing?.has(one.peer) === true ||
-    endTo(reportOf(one.peer), self)?.repair?.isDiffering === true
+  // A mark that a resync leaves is a missed write.
+  const isResynced = (one: Connection): boolean =>
+    isIn(one, 'SyncSource', 'SyncTarget') || isNew(one.signals?.resyncedTo, reading) || isNew(one.signals?.resyncedFrom, reading)
   const isKept = (one: Connection): boolean =>
-    one.connectionState === 'Connected' && markedKib(one) > 0 && (before.keptMarks?.has(one.peer) === true || hasJustMet(one))
-  return unlessEmpty(new Set(resource.connections.filter((one) => isKept(one) && !isVerified(one)).map(({ peer }) => peer)))
+    one.connectionState === 'Connected' && !isResynced(one) && (before.keptMarks?.has(one.peer) === true || hasJustMet(one))
+  const kept = isDisputed ? [] : marked.filter(isKept)
+  return { keptMarks: unlessEmpty(new Set(kept.map(({ peer }) => peer))), hasVerifyMarks: undefined }
 }

@@ -7,6 +7,7 @@ import type { FrozenWriter } from './frozen-writers.ts'
 import { distrust, isTrusted, type ReplicaMemory } from './memory.ts'
 import { type Connection, hasDisk, isConnectedUpToDate, isConsistent, isDetached, isDisklessPeer, type Resource } from '../model.ts'
 import { type Accusations, accusedInFull, lastingAccusations } from './accusations.ts'
+import type { KeptMarks } from './kept-marks.ts'
 import type { Mirrors } from './old-generation.ts'
 import type { StaleMarks } from './stale-marks.ts'
 import type { Suspicion } from './suspicion.ts'
@@ -34,7 +35,7 @@ export type SavedVerdict =
   | { readonly kind: 'current'; readonly epoch: number; readonly bases: ReadonlyMap<string, Basis> }
   | { readonly kind: 'unknown' | 'behind'; readonly bases: ReadonlyMap<string, Basis> }
 
-export interface SavedVolume extends Accusations, UnsavedMarks {
+export interface SavedVolume extends Accusations, KeptMarks, UnsavedMarks {
   /** Undefined if the volume has never been read, or was deleted. */
   readonly memory?: ReplicaMemory | undefined
   readonly verdict?: SavedVerdict | undefined
@@ -63,8 +64,6 @@ export interface SavedVolume extends Accusations, UnsavedMarks {
   readonly keepers?: ReadonlyMap<string, string> | undefined
   /** See `nextDiffering`. */
   readonly differing?: ReadonlySet<string> | undefined
-  /** See kept-marks.ts. */
-  readonly keptMarks?: ReadonlySet<string> | undefined
   readonly staleMarks?: StaleMarks | undefined
   /** Set while it is a diskless Primary. */
   readonly mirrors?: Mirrors | undefined
@@ -93,7 +92,15 @@ export const distrusted = ({ memory }: SavedVolume): Change => ({ memory: memory
  */
 export function afterVanishing(saved: SavedVolume): SavedVolume | undefined {
   const { touched, unlocked, stated, formerQuorum, suspicion, rollbackSource, accused, awaitingResync, lostMarks, differing } = saved
-  const kept = { formerQuorum, suspicion, accused: lastingAccusations(accused), awaitingResync, lostMarks, differing }
+  const kept = {
+    formerQuorum,
+    suspicion,
+    accused: lastingAccusations(accused),
+    awaitingResync,
+    lostMarks,
+    differing,
+    hasVerifyMarks: saved.hasVerifyMarks,
+  }
   const isEmpty = touched.size + stated.size === 0 && Object.values(kept).every((value) => value === undefined)
   return isEmpty ? undefined : { ...kept, keepers: suspicion && saved.keepers, rollbackSource, touched, unlocked, stated, goneDays: 0 }
 }

@@ -98,6 +98,7 @@ export function readDrbd(
     shownAtMs: options.shownAtMs,
     shown: reusing(known?.shown, options.shown),
     usermodeHelper: world.options.storage?.withHelper?.includes(node.name) === true ? '/sbin/drbdadm' : 'disabled',
+    ...(world.options.hasNewHandshake === true && { version: '9.3.5' }),
     problems: [],
   }
 }
