@@ -28,10 +28,14 @@ test.each([
   ['this replica is known to differ from another', { differing: new Set(['b2']) }, {}, {}],
   ['only another agent knows of a difference', {}, {}, { said: { b1: { repair: { isDiffering: true } } } }],
   ['a resync between the two runs', {}, { replicationState: 'SyncSource' }, {}],
-  ['a resync to the peer has run since the previous reading', {}, { signals: { resyncedTo: 1 } }, {}],
-  ['a resync from the peer has run since the previous reading', {}, { signals: { resyncedFrom: 1 } }, {}],
+  ['a resync to the peer has run since the previous reading', {}, { outOfSyncKib: 8, signals: { resyncedTo: 1 } }, {}],
+  ['a resync from the peer has run since the previous reading', {}, { outOfSyncKib: 8, signals: { resyncedFrom: 1 } }, {}],
 ])('marks are not kept marks if %s', (_, before, b1, change) => {
   expect(isKept({ ...KEPT, ...before }, { ...MARKED, ...b1 }, change)).toBe(false)
+})
+
+test('a reading from just before their copy still shows kept marks', () => {
+  expect(isKept(KEPT, { ...MARKED, signals: { resyncedTo: 1 } })).toBe(true)
 })
 
 test('the marks of a verify that a blackout interrupts are not kept marks', () => {

@@ -4,7 +4,7 @@
  * After a blackout, each replica has marked every recently written block for the others. Older DRBD erases those marks when the replicas
  * meet, and newer DRBD keeps them. They show no fault, so they raise no alarm, and are copied (../plan/repair.ts).
  */
-import { type Connection, connectionTo, hasDisk, isIn, isVerifying, markedKib } from '../model.ts'
+import { type Connection, connectionTo, hasDisk, isConnectedUpToDate, isIn, isVerifying, markedKib } from '../model.ts'
 import { type AccusationReading, unlessEmpty } from './accusations.ts'
 import { isNew } from './suspicion.ts'
 
@@ -30,9 +30,13 @@ export function nextKeptMarks(
   const isDisputed = before.differing !== undefined || resource.connections.some(knowsDifference)
   const hasJustMet = ({ peer, losses }: Connection): boolean =>
     wasLost(peer) || (previous !== undefined && connectionTo(previous, peer)?.losses !== losses)
-  // A mark that a resync leaves is a missed write.
-  const isResynced = (one: Connection): boolean =>
-    isIn(one, 'SyncSource', 'SyncTarget') || isNew(one.signals?.resyncedTo, reading) || isNew(one.signals?.resyncedFrom, reading)
+  // A mark that a resync leaves is a missed write. But a signal can be newer than its reading, which then shows the old marks.
+  const isResynced = (one: Connection): boolean => {
+    const was = previous && connectionTo(previous, one.peer)
+    const isUnchanged = was !== undefined && isConnectedUpToDate(was) && markedKib(was) === markedKib(one)
+    const hasBegun = isNew(one.signals?.resyncedTo, reading) || isNew(one.signals?.resyncedFrom, reading)
+    return isIn(one, 'SyncSource', 'SyncTarget') || (hasBegun && !isUnchanged)
+  }
   const isKept = (one: Connection): boolean =>
     one.connectionState === 'Connected' && !isResynced(one) && (before.keptMarks?.has(one.peer) === true || hasJustMet(one))
   const kept = isDisputed ? [] : marked.filter(isKept)
