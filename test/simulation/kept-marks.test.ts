@@ -38,13 +38,3 @@ test('agents that restart before the copy raise no alarm', async () => {
   await site.wait(60_000)
   expect([markedVolumes(site), alarmsOf(site)]).toEqual([0, []])
 })
-
-test('while repairs are suspended, kept marks raise an alarm that their copy ends', async () => {
-  const site = await afterBlackout(['a1', 'b1'])
-  site.apply({ kind: 'suspension', isSuspended: true })
-  await site.wait(60_000)
-  expect([markedVolumes(site), new Set(alarmsOf(site).map(({ kind }) => kind))]).toEqual([4, new Set(['replicas-differ'])])
-  site.apply({ kind: 'suspension', isSuspended: false })
-  await site.wait(30_000)
-  expect([markedVolumes(site), alarmsOf(site)]).toEqual([0, []])
-})

@@ -62,6 +62,21 @@ test('a survivor that has rebooted still keeps a fenced replica out while that i
   expect(site.harm([])).toMatchObject({ violations: [], down: 0 })
 })
 
+test('a survivor that has rebooted admits a fenced replica beside a Secondary without an agent', async () => {
+  const volumes = [{ home: 'a1', replicas: ['a1', 'b1'], tieBreaker: 'b2' }]
+  const site = new Site({ nodesOfRooms: [4, 2], hasReconnectRaces: true, rebootMs: [2_000, 2_000], volumes })
+  await site.wait(10_000)
+  site.apply({ kind: 'leave', target: 'b2', backMs: 600_000 })
+  await site.wait(2_000)
+  for (const to of ['a', 'witness', 'api']) site.apply({ kind: 'cut', from: 'b', to, isOneWay: false })
+  await site.wait(40_000)
+  for (const kind of ['power-off', 'power-on'] as const) site.apply({ kind, target: 'a1' })
+  await site.wait(10_000)
+  site.apply({ kind: 'heal' })
+  await site.wait(30_000)
+  expect(endTo(meshSideOn(site.world.volumes[0] as Mesh, 0) as MeshSide, 4)?.connection).toBe('Connected')
+})
+
 test('a replica that learns of its fence after the writer does not accuse the survivor', async () => {
   const volumes = Array.from({ length: 12 }, () => ({ home: 'b2', replicas: ['a1', 'b1'] }))
   const site = new Site({ seed: 1, nodesOfRooms: [2, 2], hasReconnectRaces: true, volumes })

@@ -98,6 +98,8 @@ export const COPY_RETRY_MS = 10_000
 export const MAX_REPLICA_WAIT_MS = 30_000
 /** How long a volume keeps its place for a full copy without asking. More than `REPORT_EVERY_MS`; less important copies wait this long for it. */
 export const COPY_TURN_MS = 5_000
+/** Kept marks that have waited this long for their copy raise an alarm. Meant to outlast the copies of all volumes, which was not measured. */
+export const MAX_KEPT_MARKS_MS = 3_600_000
 /** Two replicas that are not in sync and make no progress for this long are stalled. More than an exchange of bitmaps; a writer may be frozen meanwhile. */
 export const STALLED_AFTER_MS = 10_000
 /** How long the source of a migration may be frozen. More than a usual reconnect, after which the VM may move at once; it stalls meanwhile. */

@@ -215,6 +215,7 @@ const volume: Full<SavedVolume> = {
         hasPeerFreezeMode: true,
         lostAtMs: 5,
         primaryInEpoch: 6,
+        wasPrimary: true,
         connectedAtMs: undefined,
         hasPeerNoticed: false,
         isClient: true,

@@ -5,7 +5,7 @@
 import type { NextStep } from '../commands.ts'
 import { type Connection, hasDisk, isConsistent, type Resource } from '../model.ts'
 import { MAX_CONSISTENT_SOURCE_MS, STALLED_AFTER_MS } from '../times.ts'
-import { mayHaveBeenPrimary, type ReplicaMemory } from '../volume/memory.ts'
+import type { ReplicaMemory } from '../volume/memory.ts'
 
 /**
  * After the loss of its Primary, DRBD 9.3.3 calls a source Consistent until it has begun a new resync to each connected replica, or that
@@ -17,7 +17,10 @@ export function planConsistentSource(
   nowMs: number,
 ): Extract<NextStep, { kind: 'run' }> | undefined {
   if (resource.role !== 'Secondary' || !isConsistent(resource)) return undefined
-  const losses = [...(memory?.values() ?? [])].filter(mayHaveBeenPrimary).flatMap(({ lostAtMs }) => lostAtMs ?? [])
+  // A peer may have begun to write while this agent was down.
+  const losses = [...(memory?.values() ?? [])].flatMap(({ primaryInEpoch, lostAtMs }) =>
+    lostAtMs !== undefined && (primaryInEpoch !== undefined || lostAtMs === -Infinity) ? [lostAtMs] : [],
+  )
   if (losses.length === 0) return undefined
   const lostAtMs = Math.max(...losses)
   // DRBD's own copy of the lost writer's last writes is short, and should end undisturbed.

@@ -58,7 +58,7 @@ export function nextStep(facts: PlanFacts, snapshot: KnownDrbd, resource: Resour
   })
   // Commands that keep failing take turns. But no VM may open the volume while it could read a suspect replica.
   const first =
-    (facts.failed === 'reads-on' && reads?.command.kind === 'reads-on' ? promotion : undefined) ??
+    (facts.failed === 'reads-on' && view.suspects.size + view.late.size === 0 ? promotion : undefined) ??
     reads ??
     (facts.failed === promotion?.command.kind ? undefined : promotion) ??
     (admitted === undefined || facts.failed !== undefined ? undefined : pause)

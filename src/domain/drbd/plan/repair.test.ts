@@ -401,6 +401,7 @@ describe('kept marks', () => {
     ['the writer has just connected', { isJustBack: (peer) => peer === 'a2' }],
     ['the other replica does not reach the writer', { reportOf: () => [storageEntry('a1')] }],
     ['a node is away, which may be a frozen writer', { resource: volumeWith({ b1: MARKED, a2: { ...WRITER, ...AWAY } }) }],
+    ['the agent of the writer is silent', { reportOf: (node) => (node === 'b1' ? reporting('a1')() : undefined) }],
     ['a migration may be prepared', { shown: undefined }],
     ['a copy was just ordered', { lastCopy: { kind: 'copy-marked', peer: 'b2' } }],
     ['it is the turn of another volume', { mayCopyKeptMarks: () => false }],

@@ -139,8 +139,8 @@ function mayCopyKeptMarks(view: RepairView, connection: Connection): boolean {
   if (view.keptMarks?.has(peer) !== true || view.suspects.size > 0 || view.lastCopy !== undefined) return false
   const ends = reportOf(peer) ?? []
   const isConfirmed = ends.some((end) => end.peer === self && end.isPeerUpToDate) && currentReplicas().has(peer)
-  // An absent node may be a frozen writer, and the copy could overwrite its pending write.
-  const isSteady = isAllConnected(resource) && !resource.connections.some((one) => view.isJustBack(one.peer))
+  // An absent node may be a frozen writer, whose pending write the copy could overwrite. A silent one may have an accusation.
+  const isSteady = isAllConnected(resource) && resource.connections.every((one) => reportOf(one.peer) && !view.isJustBack(one.peer))
   const isCalm = isSteady && reachesWriters(view, ends) && !mayMigrate(view.shown)
   return isConfirmed && isCalm && !resource.connections.some((one) => copiesFirst(view, one)) && view.mayCopyKeptMarks?.(peer) === true
 }

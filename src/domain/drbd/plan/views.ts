@@ -37,7 +37,7 @@ import { heldPeers } from './hold.ts'
 import { awaitsGeneration } from './new-generation.ts'
 import { canStopReads, mayStopReading, type RepairView } from './repair.ts'
 import { awaitsSource } from './return-order.ts'
-import { lostAtMsOf, mayHaveBeenPrimary } from '../volume/memory.ts'
+import { lostAtMsOf } from '../volume/memory.ts'
 import { lateReplicas } from '../volume/old-generation.ts'
 import type { Refusals } from '../volume/refusals.ts'
 import type { Stalls } from '../volume/stalls.ts'
@@ -175,7 +175,8 @@ function isTooEarly(facts: PlanFacts, membership: Membership, resource: Resource
   const { memory = new Map() } = saved
   const { fenced } = namesOf(membership)
   const reportOf = (peer: string) => reportOn(facts, membership, resource.name, peer)
-  const mayBeFrozen = (peer: string): boolean => fenced.has(peer) && !demoted.includes(peer) && mayHaveBeenPrimary(memory.get(peer))
+  const mayBeFrozen = (peer: string): boolean =>
+    fenced.has(peer) && !demoted.includes(peer) && (memory.get(peer)?.primaryInEpoch ?? memory.get(peer)?.wasPrimary) !== undefined
   const dependsOnThis = (peer: string): boolean =>
     hasDisk(resource, 'UpToDate') &&
     isAway(resource, peer) &&

@@ -155,7 +155,7 @@ export class VolumeReview {
       mayReconnect: (peer) => [this.#self, peer].every(isVoter) && this.mayRepair() && !state.brakes.isDryRun && !mayMigrate(shown),
       hasOldFormat: this.hasOldFormat(),
       hasResyncLimit: snapshot.hasResyncLimit === true,
-      keepsMarks: hasNewHandshake(snapshot.version),
+      keepsMarks: hasNewHandshake(snapshot.version) && !this.hasOldFormat(),
       ownPriority: () => this.#options.priorities?.priorityOf(name) ?? 0,
       nowMs,
     })

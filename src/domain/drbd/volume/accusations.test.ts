@@ -105,10 +105,10 @@ describe('a peer is accused', () => {
     expect(need(marked, { previous: withB1({ peerDiskState: 'Inconsistent', outOfSyncKib: 4 }) })).toBe('marks')
   })
 
-  test('but not if those marks were kept at their handshake, and have not grown', () => {
-    const needAfter = (outOfSyncKib: number) =>
-      need(withB1({ outOfSyncKib }), { previous: withB1({ peerDiskState: 'Inconsistent', outOfSyncKib: 4 }), keptMarks: new Set(['b1']) })
-    expect([needAfter(4), needAfter(8)]).toEqual([undefined, 'marks'])
+  test('but not if marks were kept for both other replicas, and have not grown', () => {
+    const previous = withB1({ peerDiskState: 'Inconsistent', outOfSyncKib: 4 })
+    const needAfter = (outOfSyncKib: number, ...kept: string[]) => need(withB1({ outOfSyncKib }), { previous, keptMarks: new Set(kept) })
+    expect([needAfter(4, 'b1', 'b2'), needAfter(8, 'b1', 'b2'), needAfter(4, 'b1')]).toEqual([undefined, 'marks', 'marks'])
   })
 
   test('in full if it missed the writes of a diskless writer without a fence, and returns without a resync', () => {

@@ -81,8 +81,6 @@ export interface AccusationReading extends RepairReading {
   readonly wasWriter: (peer: string) => boolean
   /** The peer has, or may still have, a replica of the volume. */
   readonly isRemembered: (peer: string) => boolean
-  /** See kept-marks.ts. As they are after this reading. */
-  readonly keptMarks?: ReadonlySet<string> | undefined
   /** The cluster's format cannot carry an accusation. */
   readonly hasOldFormat?: boolean
   /** Identifies the state directory of a member. */
@@ -281,7 +279,7 @@ const isResynced = (connection: Connection, { previous }: RepairReading): boolea
  * Whether DRBD has marked a write for the peer since the previous reading. A replica also marks its recent writes when it loses the writer,
  * what it receives in a resync, and what a verify finds. None of these is a write that the peer missed.
  */
-function hasGainedMarks(connection: Connection, reading: AccusationReading, isAway = false): boolean {
+function hasGainedMarks(connection: Connection, reading: RepairReading, isAway = false): boolean {
   const { resource, previous } = reading
   const before = previous && connectionTo(previous, connection.peer)
   if (!before || !hasDisk(resource, 'UpToDate')) return false
@@ -290,7 +288,8 @@ function hasGainedMarks(connection: Connection, reading: AccusationReading, isAw
   if (!(hasJustMet ? isComplete(previous) : hasDisk(previous, 'UpToDate'))) return false
   // A complete resync leaves no mark. One from a third replica can, and only another copy clears those.
   const hasResyncEnded = !isAway && (hasDisk(before, 'Inconsistent') || isResynced(connection, reading))
-  const isOlder = !hasResyncEnded || reading.keptMarks?.has(connection.peer) === true
+  // After a blackout, this replica has kept marks for that third one too, and such a resync leaves them all.
+  const isOlder = !hasResyncEnded || (reading.keptMarks?.has(connection.peer) === true && reading.keptMarks.size > 1)
   if (markedKib(connection) <= (isOlder ? markedKib(before) : 0)) return false
   const hasKeptWriter = (writer: Connection): boolean => {
     const was = connectionTo(previous, writer.peer)

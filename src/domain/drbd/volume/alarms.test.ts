@@ -62,3 +62,10 @@ test('an accusation that the format cannot carry names the command that allows t
   expect(textWith(true)).toContain('roomfence raise-format')
   expect(textWith(false)).toContain(repairAdvice('b1'))
 })
+
+test('kept marks raise an alarm when they have waited for an hour', () => {
+  const stalls = new Map([['b1', { kind: 'marked', sinceMs: 0, waitedMs: 0, losses: 0 } as const]])
+  const volume = { resource: volumeWith({ b1: { outOfSyncKib: 4 } }), saved: { keptMarks: new Set(['b1']) }, stalls }
+  const kindsAt = (nowMs: number) => alarmsOf(volume, { living: new Set(), self: 'a1', mayRepair: true, nowMs }).map(({ kind }) => kind)
+  expect([kindsAt(3_599_999), kindsAt(3_600_000)]).toEqual([[], ['replicas-differ']])
+})

@@ -1,8 +1,9 @@
 /** Storage states that an operator must know about at once (docs/protocol/freeze-mode.md). Pure. */
 import { isDiskless, isDisklessPeer, isSkippedPeer, type Resource } from '../model.ts'
+import { MAX_KEPT_MARKS_MS } from '../times.ts'
 import { isRefusedForGood, type Refusals } from './refusals.ts'
 import type { SavedVolume } from './saved-volume.ts'
-import { hasLastingMarks, isStuckForGood, type Stalls } from './stalls.ts'
+import { isStuckForGood, type Stalls } from './stalls.ts'
 import { repairAdvice } from './suspicion.ts'
 
 export interface Alarm {
@@ -70,8 +71,12 @@ export function alarmsOf({ resource, saved, suspects, unready, stalls, refusals 
         peer,
         `the writer of ${name} is frozen: DRBD has no connection to ${peer}, which is alive. Repair the storage network between them, and it resumes. If that network works, DRBD may be refusing the replica (docs/drbd-repairs.md#a-refused-connection)`,
       )
-    if (!facts.mayRepair && saved.keptMarks?.has(peer) === true && hasLastingMarks(stalls?.get(peer), facts.nowMs))
-      raise('replicas-differ', peer, `DRBD has kept marks for the replica of ${name} on ${peer}, as after a blackout: ${advice(peer)}`)
+    if (saved.keptMarks?.has(peer) === true && facts.nowMs - (stalls?.get(peer)?.sinceMs ?? Infinity) >= MAX_KEPT_MARKS_MS)
+      raise(
+        'replicas-differ',
+        peer,
+        `the blocks of ${name} that DRBD marked for ${peer}, as after a blackout, are still not copied: check that repairs are on, all nodes of the volume are connected, and no other resync or migration is stuck (docs/protocol/suspect-replicas.md#kept-marks)`,
+      )
     if (isWriter && isSkippedPeer(connection)) accused.add(peer)
     if (isRefusedForGood(refusals?.get(peer), facts.nowMs))
       raise(

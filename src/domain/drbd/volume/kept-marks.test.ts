@@ -3,7 +3,7 @@ import { AWAY, type End, repairReading, volumeWith } from '../../../../test/supp
 import { nextKeptMarks } from './kept-marks.ts'
 
 const KEPT = { keptMarks: new Set(['b1']) }
-const MARKED: End = { outOfSyncKib: 4 }
+const MARKED: End = { outOfSyncKib: 400 }
 const previous = volumeWith({ b1: MARKED })
 const next = (before, b1: End, change = {}, own = {}) =>
   nextKeptMarks(before, repairReading('a1', volumeWith({ b1 }, own), { previous, ...change }))
@@ -34,8 +34,8 @@ test.each([
   expect(isKept({ ...KEPT, ...before }, { ...MARKED, ...b1 }, change)).toBe(false)
 })
 
-test('a reading from just before their copy still shows kept marks', () => {
-  expect(isKept(KEPT, { ...MARKED, signals: { resyncedTo: 1 } })).toBe(true)
+test('a reading from just before their copy still shows kept marks, although the VM has overwritten some', () => {
+  expect(isKept(KEPT, { outOfSyncKib: 396, signals: { resyncedTo: 1 } })).toBe(true)
 })
 
 test('the marks of a verify that a blackout interrupts are not kept marks', () => {

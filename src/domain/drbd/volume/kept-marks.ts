@@ -30,10 +30,10 @@ export function nextKeptMarks(
   const isDisputed = before.differing !== undefined || resource.connections.some(knowsDifference)
   const hasJustMet = ({ peer, losses }: Connection): boolean =>
     wasLost(peer) || (previous !== undefined && connectionTo(previous, peer)?.losses !== losses)
-  // A mark that a resync leaves is a missed write. But a signal can be newer than its reading, which then shows the old marks.
+  // A mark that a resync leaves is a missed write. But a signal can be newer than its reading, which then shows most of the old marks.
   const isResynced = (one: Connection): boolean => {
     const was = previous && connectionTo(previous, one.peer)
-    const isUnchanged = was !== undefined && isConnectedUpToDate(was) && markedKib(was) === markedKib(one)
+    const isUnchanged = was !== undefined && isConnectedUpToDate(was) && markedKib(one) > markedKib(was) / 2
     const hasBegun = isNew(one.signals?.resyncedTo, reading) || isNew(one.signals?.resyncedFrom, reading)
     return isIn(one, 'SyncSource', 'SyncTarget') || (hasBegun && !isUnchanged)
   }

@@ -50,6 +50,8 @@ export interface PeerMemory extends ConnectionIdentity {
   readonly isClient: boolean
   /** Set if it was Primary then: the epoch of that reading. */
   readonly primaryInEpoch?: number | undefined
+  /** Instead of that, after a reboot of this node. */
+  readonly wasPrimary?: true
   /** The peer last stated freeze mode towards this replica. Unlike its reports, this outlives a blackout. */
   readonly hasPeerFreezeMode?: boolean
   /** Diskless peers without freeze mode that were away at the same time as this peer. They may have written through it. */
@@ -58,10 +60,6 @@ export interface PeerMemory extends ConnectionIdentity {
 
 export const isConfirmed = (known: PeerMemory | undefined): boolean =>
   known?.confirmation === 'confirmed' || known?.confirmation === 'restored'
-
-/** When it was last connected. A reboot erases the role, and it may have changed before a loss that no agent saw. */
-export const mayHaveBeenPrimary = (known: PeerMemory | undefined): boolean =>
-  known?.primaryInEpoch !== undefined || known?.lostAtMs === -Infinity
 
 /** The local disk was UpToDate when the peer was last connected, and this node has not been fenced since. */
 export const isTrusted = (known: PeerMemory | undefined): boolean => isConfirmed(known) || known?.confirmation === 'unconfirmed'

@@ -70,6 +70,16 @@ describe('the report of a local replica', () => {
     expect(awaitedEntries(name, cut, undefined)).toMatchObject([notUp])
   })
 
+  test('names a difference as soon as a verify has marked a block', () => {
+    const isDiffering = (hasVerifyMarks, outOfSyncKib: number) =>
+      entriesOf(
+        volumeWith({ b1: { replicationState: 'VerifyS', outOfSyncKib } }),
+        { ...first, format: 6 },
+        { ...NEW_VOLUME, hasVerifyMarks },
+      )[0]?.repair?.isDiffering
+    expect([isDiffering(true, 4), isDiffering(true, 0), isDiffering(undefined, 4)]).toEqual([true, undefined, undefined])
+  })
+
   test('omits freeze mode towards a peer that the local writer does not wait for', () => {
     const stated = (isFrozen: boolean) => {
       const lost = replica({ connectionState: 'StandAlone' })

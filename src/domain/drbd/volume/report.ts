@@ -172,7 +172,7 @@ function repairFields(
     ...(accusation && { accusation: accusation.need }),
     ...((accusation?.isChosen ?? overruled?.includes(peer)) === true && { isChosen: true }),
     ...(isInSync && (markedKib(connection) > 0 || waiting?.isHanging === true) && { hasMarks: true }),
-    ...(saved.differing?.has(peer) === true && { isDiffering: true }),
+    ...((saved.differing?.has(peer) === true || (saved.hasVerifyMarks && isInSync && markedKib(connection) > 0)) && { isDiffering: true }),
     ...(isInSync &&
       resource.role === 'Primary' &&
       !waiting &&

@@ -152,7 +152,7 @@ export function isStuckForGood(stall: Stall | undefined, nowMs: number): boolean
   return stall.waitedMs >= 2 * STALLED_AFTER_MS || stuckMs >= (stall.waitedMs >= STALLED_AFTER_MS ? 1 : 3) * STALLED_AFTER_MS
 }
 
-export const hasLastingMarks = (stall: Stall | undefined, nowMs: number): boolean =>
+const hasLastingMarks = (stall: Stall | undefined, nowMs: number): boolean =>
   stall?.kind === 'marked' && nowMs - stall.sinceMs >= STALLED_AFTER_MS
 
 /**

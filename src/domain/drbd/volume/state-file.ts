@@ -79,14 +79,15 @@ function quorumOf(value: unknown): ReadonlyMap<string, string> {
 /** @param end missing in files of an earlier version, whose verdict is kept. @param zeroMs undefined if the file is from another boot. */
 function peerMemoryOf(wasUpToDate: boolean, end: unknown, zeroMs: number | undefined): PeerMemory {
   const fields = end === undefined ? undefined : fieldsOf(end, 'ends')
-  const { lostAtMs, primaryInEpoch } = fields ?? {}
+  const { lostAtMs, primaryInEpoch, wasPrimary } = fields ?? {}
   return {
     confirmation: !wasUpToDate ? 'none' : fields === undefined || fields['isVouched'] === true ? 'confirmed' : 'unconfirmed',
     lostAtMs: zeroMs === undefined || lostAtMs === null ? -Infinity : typeof lostAtMs === 'number' ? lostAtMs - zeroMs : undefined,
     connectedAtMs: undefined,
     hasPeerNoticed: false,
     isClient: fields?.['isClient'] === true,
-    ...(zeroMs !== undefined && typeof primaryInEpoch === 'number' && { primaryInEpoch }),
+    ...(typeof primaryInEpoch === 'number' && (zeroMs === undefined ? { wasPrimary: true } : { primaryInEpoch })),
+    ...(wasPrimary === true && { wasPrimary }),
     ...(fields?.['hasPeerFreezeMode'] === true && { hasPeerFreezeMode: true }),
     ...(Array.isArray(fields?.['absentClients']) && { absentClients: fields['absentClients'].map(String) }),
   }
@@ -171,12 +172,13 @@ function objectOf<T, U>(map: ReadonlyMap<string, T>, convert: (value: T, key: st
 }
 
 function peerAsJson(known: PeerMemory, boot: Boot): object {
-  const { lostAtMs, primaryInEpoch, hasPeerFreezeMode, isClient, absentClients } = known
+  const { lostAtMs, primaryInEpoch, wasPrimary, hasPeerFreezeMode, isClient, absentClients } = known
   return {
     isVouched: isConfirmed(known),
     // JSON has no Infinity: it writes null.
     lostAtMs: lostAtMs === undefined ? undefined : lostAtMs + boot.zeroMs,
     primaryInEpoch,
+    wasPrimary,
     ...(isClient ? { isClient } : {}),
     ...(hasPeerFreezeMode === true && { hasPeerFreezeMode }),
     ...(absentClients && { absentClients }),
