@@ -58,6 +58,15 @@ test('turning auto-promote on does not wait for a failing command that turns rea
   ])
 })
 
+test('turning auto-promote on waits for reads to be turned off again after an adjust', () => {
+  const facts = planFactsOf(first, { ...kept, unread: new Set(['b1']), isPromoteOff: true })
+  const client = volumeWith({ b1: {}, b2: {} }, { disk: 'Diskless' })
+  const known = snapshotOf(client)
+  const shown = known.shown.map((one) => ({ ...one, connections: one.connections.map((end) => ({ ...end, allowRemoteRead: true })) }))
+  const step = nextStep({ ...facts, shown: shown[0], failed: 'reads-on' }, { ...known, shown, readAtMs: facts.nowMs }, client)
+  expect(step).toMatchObject({ kind: 'run', command: { kind: 'reads-off', peer: 'b1' } })
+})
+
 test('turning auto-promote on and another command take turns while either fails', () => {
   const unlocked = beforeCommand(kept, { kind: 'unlock', resource: 'vm-03', peer: 'b2', peerNodeId: 2 })
   const facts = planFactsOf(first, { ...kept, ...unlocked, isPromoteOff: true })

@@ -57,8 +57,9 @@ export function nextStep(facts: PlanFacts, snapshot: KnownDrbd, resource: Resour
     survivorReport: (peer) => (state.epoch.fences.has(peer as NodeId) ? undefined : reportOn(facts, membership, resource.name, peer)),
   })
   // Commands that keep failing take turns. But no VM may open the volume while it could read a suspect replica.
+  const mayPassReads = facts.failed === 'reads-on' && reads?.command.kind === 'reads-on' && view.suspects.size + view.late.size === 0
   const first =
-    (facts.failed === 'reads-on' && view.suspects.size + view.late.size === 0 ? promotion : undefined) ??
+    (mayPassReads ? promotion : undefined) ??
     reads ??
     (facts.failed === promotion?.command.kind ? undefined : promotion) ??
     (admitted === undefined || facts.failed !== undefined ? undefined : pause)

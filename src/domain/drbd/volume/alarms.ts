@@ -75,7 +75,7 @@ export function alarmsOf({ resource, saved, suspects, unready, stalls, refusals 
       raise(
         'replicas-differ',
         peer,
-        `the blocks of ${name} that DRBD marked for ${peer}, as after a blackout, are still not copied: check that repairs are on, all nodes of the volume are connected, and no other resync or migration is stuck (docs/protocol/suspect-replicas.md#kept-marks)`,
+        `the blocks of ${name} that DRBD marked for ${peer}, as after a blackout, are still not copied: move its workload if it runs on ${peer}, and check that repairs are on, all nodes of the volume are connected and have an agent, and no other resync or migration is stuck (docs/protocol/suspect-replicas.md#kept-marks)`,
       )
     if (isWriter && isSkippedPeer(connection)) accused.add(peer)
     if (isRefusedForGood(refusals?.get(peer), facts.nowMs))

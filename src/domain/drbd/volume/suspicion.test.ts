@@ -193,10 +193,10 @@ describe('a suspicion that marks cover', () => {
     expect(said.map((one) => later(one, risen(), 1))).toEqual([undefined, 'marks', 'marks'])
   })
 
-  test('also beside kept marks, but only if its rise was the reason', () => {
+  test('stays beside kept marks, which can hide a write that it missed in an earlier outage', () => {
     const said: Said = { a2: { repair: { hasMissedNothing: true } }, a1: { repair: { hasMarks: true } } }
     const after = (signal: number) => next({ ...marks, signal }, risen(), { said, previous: risen(), keptMarks: new Set(['a1']), nowMs: 1 })
-    expect([after(2), after(3)]).toEqual([undefined, 'marks'])
+    expect([after(2), after(3)]).toEqual(['marks', 'marks'])
   })
 
   test('needs a full copy after a disturbance, which may have erased the marks', () => {

@@ -126,7 +126,7 @@ export function nextSuspicion(
     case 'marks':
     default:
       if (isDisturbedAfter(state.signal, reading) || accusedOf(reading) === 'full') return FULL
-      if (hasWriterWaited(state, reading)) return undefined
+      if (hasWriterWaited(state.sinceMs, reading)) return undefined
       if (!isWithoutMarks(reading, -Infinity, isSuspect)) return { ...state, sinceMs: nowMs }
       return isWithoutMarks(reading, state.sinceMs + SUSPICION_SETTLE_MS, isSuspect) ? undefined : state
   }
@@ -248,16 +248,10 @@ function isSkipped({ resource, isFenced }: RepairReading): boolean {
 }
 
 /** Each writer was frozen for as long as it did not reach this replica. A mark that shows late opens the suspicion again. */
-function hasWriterWaited({ signal, sinceMs }: Extract<Suspicion, { kind: 'marks' }>, reading: RepairReading): boolean {
-  const { resource, self, reportOf, keptMarks } = reading
-  // Kept marks are older than a rise. If the other replica is suspect too, no copy would clear them.
-  const isForRise = resource.connections.some(({ signals }) => signals?.raisedOwnDisk === signal)
+function hasWriterWaited(sinceMs: number, { resource, self, reportOf }: RepairReading): boolean {
   const hasNoMarks = ({ peer, connectionState }: Connection): boolean => {
     const repair = endTo(reportOf(peer), self)?.repair
-    return (
-      connectionState !== 'Connected' ||
-      (repair !== undefined && (repair.hasMarks !== true || (isForRise && keptMarks?.has(peer) === true)))
-    )
+    return connectionState !== 'Connected' || (repair !== undefined && repair.hasMarks !== true)
   }
   const writers = resource.connections.filter(({ peerRole }) => peerRole === 'Primary').map(({ peer }) => reportOf(peer))
   return (
