@@ -23,7 +23,7 @@ export const replicaMutations: readonly DirectedMutation[] = [
   {
     name: 'a suspect replica overwrites the complete one',
     edits: [
-      edit('domain/drbd/plan/repair.ts#planCopy', 'view.suspects.size === 0 ||', ''),
+      edit('domain/drbd/plan/repair.ts#planCopy', '(view.suspects.size === 0 && view.keptMarks === undefined) ||', ''),
       edit('domain/drbd/plan/repair.ts#planCopy', 'view.wasJustSuspect === true', 'false'),
       edit(
         'domain/drbd/plan/repair.ts#repairOf',
@@ -40,7 +40,7 @@ export const replicaMutations: readonly DirectedMutation[] = [
   {
     name: 'a copy of the marked blocks ends a suspicion that needs a full one',
     edits: [
-      edit('domain/drbd/plan/repair.ts#planCopy', "{ kind: 'copy-all', ...command }", "{ kind: 'copy-marked', ...command }"),
+      edit('domain/drbd/plan/repair.ts#planCopy', "target === inFull ? 'copy-all' : 'copy-marked'", "'copy-marked'"),
       edit(
         'domain/drbd/volume/suspicion.ts#nextSuspicion',
         'resource.signals?.fullCopyBegan',
