@@ -61,7 +61,7 @@ export const storageConditions: readonly ConditionType[] = [
     findings: ({ storage: { version } }) => {
       const verdict = version === undefined ? 'good' : judgeVersion(version)
       const next =
-        'upgrade the module to 9.2.21, 9.3.5 or later. roomfence has been tested with 9.3.5 but not with 9.2.21, so first read docs/reference/support-matrix.md'
+        'upgrade the module to 9.2.21, 9.3.5 or later. roomfence has been tested less with those, so first read docs/reference/support-matrix.md'
       if (verdict === 'unsupported') return fail(`DRBD ${version} lacks commands that a failover needs`, next)
       return verdict === 'faulty' && warn(`DRBD ${version} can lose writes, most often those of a VM on a node without a replica`, next)
     },
