@@ -68,6 +68,14 @@ describe('a peer is accused', () => {
     expect(need(marked)).toBe('marks')
   })
 
+  test('also if this disk has risen since the previous reading, and so may have the only copy of that write', () => {
+    const needAfter = (a2: End) =>
+      need(withB1({ outOfSyncKib: 4 }, { signals: { last: 1 } }, a2), {
+        previous: withB1({}, { disk: 'Outdated' }, { ...WRITER, ...AWAY }),
+      })
+    expect([needAfter({ ...WRITER, signals: { raisedOwnDisk: 1 } }), needAfter(WRITER)]).toEqual(['marks', undefined])
+  })
+
   test('also just after it has met this Consistent replica, but not after a resync or without a handshake', () => {
     const needAfter = (b1: End, disk: 'Consistent' | 'Inconsistent') =>
       need(marked, { previous: withB1(b1, { disk }, { ...WRITER, ...AWAY }) })

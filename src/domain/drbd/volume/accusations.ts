@@ -285,7 +285,9 @@ function hasGainedMarks(connection: Connection, reading: RepairReading, isAway =
   if (!before || !hasDisk(resource, 'UpToDate')) return false
   // A Consistent disk may just have lost the writer. Only a handshake erases the marks of that loss.
   const hasJustMet = !isAway && before.connectionState !== 'Connected'
-  if (!(hasJustMet ? isComplete(previous) : hasDisk(previous, 'UpToDate'))) return false
+  // The writer's return both raises this disk and sends it the pending writes.
+  const hasRisen = resource.connections.some(({ signals }) => isNew(signals?.raisedOwnDisk, reading))
+  if (!(hasJustMet ? isComplete(previous) : hasRisen || hasDisk(previous, 'UpToDate'))) return false
   // A complete resync leaves no mark. One from a third replica can, and only another copy clears those.
   const hasResyncEnded = !isAway && (hasDisk(before, 'Inconsistent') || isResynced(connection, reading))
   // After a blackout, this replica has kept marks for that third one too, and such a resync leaves them all.
