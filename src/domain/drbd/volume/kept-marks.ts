@@ -38,7 +38,9 @@ export function nextKeptMarks(
     return isIn(one, 'SyncSource', 'SyncTarget') || (hasBegun && !isUnchanged)
   }
   const isKept = (one: Connection): boolean =>
-    one.connectionState === 'Connected' && !isResynced(one) && (before.keptMarks?.has(one.peer) === true || hasJustMet(one))
+    one.connectionState === 'Connected' &&
+    !isResynced(one) &&
+    (before.keptMarks?.has(one.peer) === true || (hasJustMet(one) && !isIn(one, 'PausedSyncS', 'PausedSyncT')))
   const kept = isDisputed ? [] : marked.filter(isKept)
   return { keptMarks: unlessEmpty(new Set(kept.map(({ peer }) => peer))), hasVerifyMarks: undefined }
 }
