@@ -51,6 +51,11 @@ it.each(['hostile', 'ordinary'] as const)('gives most %s schedules a diskless VM
   expect(Math.min(...others)).toBeGreaterThan(seeds.length / 10)
 })
 
+it('runs older and newer DRBD', () => {
+  const newer = seeds.filter((seed) => generate(seed, 'hostile').options.hasNewHandshake === true)
+  expect(Math.min(newer.length, seeds.length - newer.length)).toBeGreaterThan(seeds.length / 10)
+})
+
 it('gives some schedules 40 volumes, and some a detectHostMs within its bounds', () => {
   const worlds = seeds.map((seed) => generate(seed, 'hostile').options)
   expect(worlds.filter(({ vms, storage }) => vms === 40 && storage?.volumes.length === 40).length).toBeGreaterThan(1)

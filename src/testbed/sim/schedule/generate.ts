@@ -24,6 +24,7 @@ import {
   type WorldOptions,
 } from './schedule.ts'
 import {
+  drbdVersionOf,
   isFullSite,
   isRecommended,
   LAST_WITHOUT,
@@ -100,7 +101,9 @@ function draw(seed: number, profile: Drawn, isSteady: boolean, storageOf = stora
   const rooms = ['a', 'b', 'c'].slice(0, drawn.nodesOfRooms.length)
   const nodes = rooms.flatMap((room, r) => Array.from({ length: drawn.nodesOfRooms[r] ?? 0 }, (_, i) => `${room}${i + 1}`))
   const storage = isSteady ? undefined : storageOf(seed, nodes, drawn)
-  const options: WorldOptions = storage ? { ...drawn, storage, ...racesOf(seed), ...manyVolumesOf(seed, nodes, drawn, storage) } : drawn
+  const options: WorldOptions = storage
+    ? { ...drawn, storage, ...racesOf(seed), ...drbdVersionOf(seed), ...manyVolumesOf(seed, nodes, drawn, storage) }
+    : drawn
   const startMs = random.between(2_000, 5_000)
   let untilMs = startMs + (profile === 'hostile' ? random.between(12_000, 50_000) : random.between(60_000, 240_000))
   // Some bugs show only after a long healthy period.

@@ -194,6 +194,10 @@ export function racesOf(seed: number): Pick<WorldOptions, 'hasReconnectRaces' | 
   return { hasReconnectRaces: true, ...(random.chance(0.5) && { resyncMs: [300, 15_000], fullCopyMs: 12_000 }) }
 }
 
+/** New sites get DRBD 9.3.4 or later. */
+export const drbdVersionOf = (seed: number): Pick<WorldOptions, 'hasNewHandshake'> =>
+  isFullSite(seed) && randomFrom(Math.imul(seed, 314_606_891) + 97).chance(0.5) ? { hasNewHandshake: true } : {}
+
 /** A switch restarts or flaps: the rooms or one node are cut off for less time than a fence takes, up to three times. */
 export function shortCutsOf(seed: number, nodes: readonly string[], fromMs: number, untilMs: number): readonly Planned[] {
   const random = randomFrom(Math.imul(seed, 295_075_147) + 83)
