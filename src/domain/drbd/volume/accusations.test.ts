@@ -68,12 +68,23 @@ describe('a peer is accused', () => {
     expect(need(marked)).toBe('marks')
   })
 
-  test('also if this disk has risen since the previous reading, and so may have the only copy of that write', () => {
-    const needAfter = (a2: End) =>
-      need(withB1({ outOfSyncKib: 4 }, { signals: { last: 1 } }, a2), {
-        previous: withB1({}, { disk: 'Outdated' }, { ...WRITER, ...AWAY }),
-      })
-    expect([needAfter({ ...WRITER, signals: { raisedOwnDisk: 1 } }), needAfter(WRITER)]).toEqual(['marks', undefined])
+  describe('if this disk has risen since the previous reading, and so may have the only copy of that write', () => {
+    const risen = { ...WRITER, signals: { raisedOwnDisk: 1 } }
+    const behind = (disk: 'Outdated' | 'Inconsistent', last = 0) => withB1({}, { disk, signals: { last } }, { ...WRITER, ...AWAY })
+    const now = (a2: End, b1: End = {}) => withB1({ outOfSyncKib: 4, ...b1 }, { signals: { last: 1 } }, a2)
+
+    test('from Outdated, even if no event shows the rise yet', () => {
+      expect(need(now(WRITER), { previous: behind('Outdated') })).toBe('marks')
+    })
+
+    test('from Inconsistent, even if the event came one reading earlier', () => {
+      const change = { previous: behind('Inconsistent', 1), lastUpToDate: healthy }
+      expect([need(now(risen), change), need(now(WRITER), change)]).toEqual(['marks', undefined])
+    })
+
+    test('but not if the peer is Primary, because an Outdated replica marks what it misses of that one', () => {
+      expect(need(now(risen, { peerRole: 'Primary' }), { previous: behind('Outdated') })).toBeUndefined()
+    })
   })
 
   test('also just after it has met this Consistent replica, but not after a resync or without a handshake', () => {

@@ -285,8 +285,9 @@ function hasGainedMarks(connection: Connection, reading: RepairReading, isAway =
   if (!before || !hasDisk(resource, 'UpToDate')) return false
   // A Consistent disk may just have lost the writer. Only a handshake erases the marks of that loss.
   const hasJustMet = !isAway && before.connectionState !== 'Connected'
-  // The writer's return both raises this disk and sends it the pending writes.
-  const hasRisen = resource.connections.some(({ signals }) => isNew(signals?.raisedOwnDisk, reading))
+  // The writer's return both raises this disk and sends it the pending writes. Its marks for a Primary show what it lacks itself.
+  const isRaised = ({ signals }: Connection): boolean => isNew(signals?.raisedOwnDisk, { previous: reading.lastUpToDate ?? previous })
+  const hasRisen = connection.peerRole !== 'Primary' && (hasDisk(previous, 'Outdated') || resource.connections.some(isRaised))
   if (!(hasJustMet ? isComplete(previous) : hasRisen || hasDisk(previous, 'UpToDate'))) return false
   // A complete resync leaves no mark. One from a third replica can, and only another copy clears those.
   const hasResyncEnded = !isAway && (hasDisk(before, 'Inconsistent') || isResynced(connection, reading))

@@ -16,10 +16,13 @@ test('marks are kept marks only if they were there when the replicas connected',
   expect(isKept({}, MARKED, { previous: undefined })).toBe(false)
 })
 
-test('a handshake that begins a paused resync leaves no kept marks, but a later pause does not end them', () => {
-  const paused: End = { ...MARKED, replicationState: 'PausedSyncS' }
-  expect([isKept({}, { ...paused, losses: 1 }), isKept(KEPT, paused)]).toEqual([false, true])
-})
+test.each(['WFBitMapS', 'WFBitMapT', 'PausedSyncS', 'PausedSyncT'] as const)(
+  'a handshake that leads to %s leaves no kept marks, but that state does not end earlier ones',
+  (replicationState) => {
+    const waiting: End = { ...MARKED, replicationState }
+    expect([isKept({}, { ...waiting, losses: 1 }), isKept(KEPT, waiting)]).toEqual([false, true])
+  },
+)
 
 test('kept marks outlast a restart of the agent, and end with the marks or the connection', () => {
   const ends = [MARKED, {}, { ...AWAY, ...MARKED }]

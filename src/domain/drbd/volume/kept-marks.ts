@@ -15,6 +15,8 @@ export interface KeptMarks {
   readonly hasVerifyMarks?: true | undefined
 }
 
+const awaitsResync = (one: Connection): boolean => isIn(one, 'WFBitMapS', 'WFBitMapT', 'PausedSyncS', 'PausedSyncT')
+
 export function nextKeptMarks(
   before: KeptMarks & { readonly differing?: ReadonlySet<string> | undefined },
   reading: Pick<AccusationReading, 'resource' | 'previous' | 'reportOf' | 'wasLost'>,
@@ -40,7 +42,7 @@ export function nextKeptMarks(
   const isKept = (one: Connection): boolean =>
     one.connectionState === 'Connected' &&
     !isResynced(one) &&
-    (before.keptMarks?.has(one.peer) === true || (hasJustMet(one) && !isIn(one, 'PausedSyncS', 'PausedSyncT')))
+    (before.keptMarks?.has(one.peer) === true || (hasJustMet(one) && !awaitsResync(one)))
   const kept = isDisputed ? [] : marked.filter(isKept)
   return { keptMarks: unlessEmpty(new Set(kept.map(({ peer }) => peer))), hasVerifyMarks: undefined }
 }
