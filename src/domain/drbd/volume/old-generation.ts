@@ -159,7 +159,10 @@ export function unseenCompletions(
   { resource, reportOf, isFenced, nowMs }: RepairReading,
   memory: ReplicaMemory | undefined,
 ): readonly string[] {
-  if (resource.role !== 'Primary' || !isDiskless(resource) || !isWriting(resource)) return []
+  if (resource.role !== 'Primary' || !isDiskless(resource)) return []
+  // Its agent is about to resume it, and the target can return before the next reading.
+  const lacksFenced = resource.connections.some((one) => one.connectionState !== 'Connected' && !isDisklessPeer(one) && isFenced(one.peer))
+  if (!isWriting(resource) && !(lacksFenced && resource.connections.some(isConnectedUpToDate))) return []
   const isComplete = (peer: string, report = reportOf(peer)): boolean =>
     report?.ends[0]?.isOwnUpToDate === true && report.receivedAtMs > lostAtMsOf(memory, peer, nowMs)
   const lost = resource.connections.filter((one) => one.connectionState !== 'Connected' && hasDisk(one, 'Inconsistent'))
