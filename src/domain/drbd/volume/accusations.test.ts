@@ -82,6 +82,11 @@ describe('a peer is accused', () => {
       expect([need(now(risen), change), need(now(WRITER), change)]).toEqual(['marks', undefined])
     })
 
+    test('but not if a resync has followed that rise', () => {
+      const change = { previous: behind('Inconsistent', 2), lastUpToDate: healthy }
+      expect(need(now(risen, { signals: { resyncedFrom: 2 } }), change)).toBeUndefined()
+    })
+
     test('but not if the peer is Primary, because an Outdated replica marks what it misses of that one', () => {
       expect(need(now(risen, { peerRole: 'Primary' }), { previous: behind('Outdated') })).toBeUndefined()
     })

@@ -286,7 +286,9 @@ function hasGainedMarks(connection: Connection, reading: RepairReading, isAway =
   // A Consistent disk may just have lost the writer. Only a handshake erases the marks of that loss.
   const hasJustMet = !isAway && before.connectionState !== 'Connected'
   // The writer's return both raises this disk and sends it the pending writes. Its marks for a Primary show what it lacks itself.
-  const isRaised = ({ signals }: Connection): boolean => isNew(signals?.raisedOwnDisk, { previous: reading.lastUpToDate ?? previous })
+  const lastResync = Math.max(0, ...resource.connections.map(({ signals }) => signals?.resyncedFrom ?? 0))
+  const isRaised = ({ signals }: Connection): boolean =>
+    isNew(signals?.raisedOwnDisk, { previous: reading.lastUpToDate ?? previous }) && signals.raisedOwnDisk > lastResync
   const hasRisen = connection.peerRole !== 'Primary' && (hasDisk(previous, 'Outdated') || resource.connections.some(isRaised))
   if (!(hasJustMet ? isComplete(previous) : hasRisen || hasDisk(previous, 'UpToDate'))) return false
   // A complete resync leaves no mark. One from a third replica can, and only another copy clears those.

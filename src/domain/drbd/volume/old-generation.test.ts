@@ -126,13 +126,13 @@ test('a running writer accuses an unfenced resync target that reports an UpToDat
 })
 
 test('so does a writer that is about to resume without a fenced replica, because the target may return before the next reading', () => {
-  const accused = (a1: End, fenced: string) => {
+  const accused = (a1: End, fenced: string, isOwnUpToDate = true) => {
     const ends = { a1, b1: AWAY, b2: { ...AWAY, peerDiskState: 'Inconsistent' } } as const
     const writer = volumeWith(ends, { role: 'Primary', disk: 'Diskless', isFrozen: true })
-    const reading = repairReading('a2', writer, { said: { b2: {} }, isFenced: (peer) => peer === fenced })
+    const reading = repairReading('a2', writer, { said: { a1: { isOwnUpToDate }, b2: {} }, isFenced: (peer) => peer === fenced })
     return unseenCompletions(reading, new Map([['b2', { lostAtMs: -1 }]]))
   }
-  expect([accused({}, 'b1'), accused({}, 'nobody'), accused(AWAY, 'b1')]).toEqual([['b2'], [], []])
+  expect([accused({}, 'b1'), accused({}, 'nobody'), accused(AWAY, 'b1'), accused({}, 'b1', false)]).toEqual([['b2'], [], [], []])
 })
 
 test('a replica that caught up during the freeze is left out if it is one of three, or reports no connection to the other', () => {

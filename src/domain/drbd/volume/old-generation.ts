@@ -4,7 +4,7 @@
  * A writer that continues without a replica starts a new data generation, so DRBD resyncs that replica later. But one that has regained
  * any replica since resumes in the old generation (seen on DRBD 9.3.3). A replica that is absent then looks complete at its return, and is not.
  */
-import type { StorageEntry } from '../../../consensus/wire/storage-report.ts'
+import { isCurrentReplica, type StorageEntry } from '../../../consensus/wire/storage-report.ts'
 import {
   type Connection,
   connectionTo,
@@ -162,7 +162,9 @@ export function unseenCompletions(
   if (resource.role !== 'Primary' || !isDiskless(resource)) return []
   // Its agent is about to resume it, and the target can return before the next reading.
   const lacksFenced = resource.connections.some((one) => one.connectionState !== 'Connected' && !isDisklessPeer(one) && isFenced(one.peer))
-  if (!isWriting(resource) && !(lacksFenced && resource.connections.some(isConnectedUpToDate))) return []
+  const read = resource.connections.filter((one) => isConnectedUpToDate(one) && !isFenced(one.peer))
+  const mayResume = lacksFenced && read.length > 0 && read.every(({ peer }) => reportOf(peer)?.ends.some(isCurrentReplica))
+  if (!isWriting(resource) && !mayResume) return []
   const isComplete = (peer: string, report = reportOf(peer)): boolean =>
     report?.ends[0]?.isOwnUpToDate === true && report.receivedAtMs > lostAtMsOf(memory, peer, nowMs)
   const lost = resource.connections.filter((one) => one.connectionState !== 'Connected' && hasDisk(one, 'Inconsistent'))
