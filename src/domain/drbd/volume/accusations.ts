@@ -81,6 +81,8 @@ export interface AccusationReading extends RepairReading {
   readonly wasWriter: (peer: string) => boolean
   /** The peer has, or may still have, a replica of the volume. */
   readonly isRemembered: (peer: string) => boolean
+  /** See kept-marks.ts. As they are after this reading. */
+  readonly keptMarks?: ReadonlySet<string> | undefined
   /** The cluster's format cannot carry an accusation. */
   readonly hasOldFormat?: boolean
   /** Identifies the state directory of a member. */
@@ -279,7 +281,7 @@ const isResynced = (connection: Connection, { previous }: RepairReading): boolea
  * Whether DRBD has marked a write for the peer since the previous reading. A replica also marks its recent writes when it loses the writer,
  * what it receives in a resync, and what a verify finds. None of these is a write that the peer missed.
  */
-function hasGainedMarks(connection: Connection, reading: RepairReading, isAway = false): boolean {
+function hasGainedMarks(connection: Connection, reading: AccusationReading, isAway = false): boolean {
   const { resource, previous } = reading
   const before = previous && connectionTo(previous, connection.peer)
   if (!before || !hasDisk(resource, 'UpToDate')) return false

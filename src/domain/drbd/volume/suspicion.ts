@@ -69,8 +69,6 @@ export interface RepairReading {
   readonly previous: Resource | undefined
   /** The last reading of this process in which the local disk was UpToDate. */
   readonly lastUpToDate?: Resource | undefined
-  /** See kept-marks.ts. As they are after this reading. */
-  readonly keptMarks?: ReadonlySet<string> | undefined
   readonly self: string
   readonly reportOf: (peer: string) => PeerReport | undefined
   readonly isFenced: (peer: string) => boolean
