@@ -11,7 +11,7 @@ export const guardMutations: readonly DirectedMutation[] = [
   {
     name: 'a pause leaves out the last pod',
     edits: [
-      edit('domain/containment/pods.ts#Pods.contain', 'pauseAll(this.#control, found)', 'pauseAll(this.#control, found.slice(0, -1))'),
+      edit('domain/containment/pods.ts#Pods.contain', 'this.#pause(found)', 'this.#pause(found.slice(0, -1))'),
     ],
     caughtBy: 'P1 single writer',
     seeds: 3,

@@ -49,6 +49,24 @@ test.each([
 })
 
 test.each([
+  ['pauses a pod that starts during the demotion', true, ['vm']],
+  ['pauses no further pod once it is superseded', false, []],
+])('a slow kill %s', async (_, staysCurrent, expected) => {
+  const [absent, control, paused] = [{ kind: 'absent' }, new ProcessGroupControl(), new Set()]
+  Object.assign(control, { pause: async ({ podUid }) => void paused.add(podUid) })
+  let isCurrent = true
+  const refresh = async () => {
+    mkdirSync(join(pods.kubeletDirectory, 'pods', LAUNCHER), { recursive: true })
+    isCurrent = staysCurrent
+    await vi.waitUntil(() => paused.size > 0, staysCurrent ? 10_000 : 500).catch(() => undefined)
+    return absent
+  }
+  const pods = nodeWith([], undefined, { drbd: { snapshot: () => absent, refresh } as unknown as Drbd }, control)
+  await pods.contain('killed', () => isCurrent)
+  expect([...paused]).toEqual(expected)
+})
+
+test.each([
   [[], true],
   [[LAUNCHER], false],
 ])('after a kill, a node with the pods %j is empty: %s', async (directories, isEmpty) => {

@@ -7,7 +7,7 @@ import { KernelWrites } from './kernel-writes.ts'
 import type { OpenVolume } from './open-volumes.ts'
 import type { PodHost } from './pod-host.ts'
 import type { ProcessControl } from './process-control.ts'
-import { isSlow, type Unverified } from './verification.ts'
+import { isPending, isSlow, type Unverified } from './verification.ts'
 import type { DrbdVolume } from './volume-users.ts'
 import type { Workload } from './workloads.ts'
 
@@ -39,6 +39,7 @@ export class Pods {
   readonly #writes: KernelWrites
   #demotion: Demotion
   #hasKillEnded = false
+  #killing: Promise<unknown> | undefined
   #notices = 0
   /** A pause continues after its deadline. */
   #pendingPauses = 0
@@ -60,8 +61,7 @@ export class Pods {
     if (reason !== undefined) return [{ podUid: 'node', reason }]
     // A delayed pass must not pause pods that were resumed meanwhile.
     if (!isCurrent()) return []
-    this.#pendingPauses += 1
-    const paused = await pauseAll(this.#control, found).finally(() => (this.#pendingPauses -= 1))
+    const paused = await this.#pause(found)
     await this.#writes.noteUnstarted(found)
     const judge = async (running: readonly Unverified[]): Promise<readonly Unverified[]> => {
       this.openVolumes = await this.#host.openVolumes(found, this.#hasProcesses)
@@ -78,6 +78,8 @@ export class Pods {
         found.filter(({ isServing }) => isServing),
       )
     const killing = wanted === 'killed' && Promise.all([killAll(this.#control, found), this.#demotion.run()]).then((both) => both.flat())
+    // The next pass verifies that pause, and reports its failures.
+    if (killing) void this.#pauseUntil(killing, isCurrent).catch(() => undefined)
     if (killing && (await isSlow(killing, this.#options.sleep)) && (await judge(paused)).length === 0 && isCurrent())
       this.#options.onPausedForKill?.()
     const left = await judge(killing ? await killing : paused)
@@ -159,6 +161,21 @@ export class Pods {
     if (reason !== undefined) throw new Error(reason)
     const areAlive = await Promise.all(found.map(this.#hasProcesses))
     return found.filter((_, index) => areAlive[index]).map(({ podUid }) => podUid)
+  }
+
+  #pause(found: readonly Workload[]): Promise<readonly Unverified[]> {
+    this.#pendingPauses += 1
+    return pauseAll(this.#control, found).finally(() => (this.#pendingPauses -= 1))
+  }
+
+  /** No other pass runs during a slow demotion, and that would fail the I/O of a pod that starts meanwhile. */
+  async #pauseUntil(killing: Promise<unknown>, isCurrent: () => boolean): Promise<void> {
+    this.#killing = killing
+    // A pass that has timed out leaves this to the next one.
+    while ((await isPending(killing, this.#options.sleep)) && this.#killing === killing && isCurrent()) {
+      const [found] = await Promise.all([this.#host.workloads(), this.#control.survey()])
+      if (isCurrent()) await this.#pause(found)
+    }
   }
 
   readonly #hasProcesses = async (workload: Workload): Promise<boolean> => (await this.#control.whyNotGone(workload)) !== undefined

@@ -73,3 +73,7 @@ const QUICK_KILL_MS = 100
 /** Whether a kill has left something, or has not answered at once. */
 export const isSlow = async (killing: Promise<readonly Unverified[]>, sleep: Clock['sleep']): Promise<boolean> =>
   (await Promise.race([killing, sleep(QUICK_KILL_MS).then(() => undefined)]))?.length !== 0
+
+/** Whether a kill has still not answered after a moment. */
+export const isPending = (killing: Promise<unknown>, sleep: Clock['sleep']): Promise<boolean> =>
+  Promise.race([killing.then(() => false), sleep(QUICK_KILL_MS).then(() => true)])
