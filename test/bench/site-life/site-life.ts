@@ -41,6 +41,7 @@ const SITES = [
   { size: [3, 3], vms: 9 },
   { size: [2, 2], vms: 12 },
 ] as const
+const LAST_SEED_OF_OLDER_DRBD = 50
 /** The chance that a broken disk or a dead node is replaced before the next event. */
 const REPAIR_CHANCE = 0.35
 const CALM_MS = 15_000
@@ -86,6 +87,7 @@ async function runLife(seed: number, options: LifeOptions, onLog?: (line: string
       timings,
       unfenceBackoffMs: 0,
       hasReconnectRaces: true,
+      hasNewHandshake: seed > LAST_SEED_OF_OLDER_DRBD,
       fullCopyMs: FULL_COPY_MS,
       ...array,
     },

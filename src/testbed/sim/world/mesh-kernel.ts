@@ -22,6 +22,7 @@ import {
   signal,
   signalOn,
 } from './mesh.ts'
+import { reconciliationSource } from './mesh-reconciliation.ts'
 import { contains } from './writes.ts'
 
 export interface MeshEvents {
@@ -179,11 +180,14 @@ function loseWriter(mesh: Mesh, side: MeshSide, writer: MeshSide | undefined): v
   // By DRBD's source, it marks a diskless writer's recent writes for every absent replica, even for one that has them.
   const wasBusy = mesh.hasReconnectRaces === true && side.part === 'replica' && writer?.part !== 'replica' && writer?.hasWritten !== false
   if (wasBusy || side.unsharedWrite === 'marked') for (const end of absentReplicas(mesh, side)) end.marks ||= 1
+  // The same goes for one that it is about to lose. Only newer DRBD uses those marks.
+  const silent = side.ends.filter((end) => mesh.hasNewHandshake === true && isSilent(end) && meshSideOn(mesh, end.peer)?.part === 'replica')
+  if (wasBusy) for (const end of silent) end.marks ||= 1
   const isSource = side.disk === 'UpToDate' && !side.isPrimary
   for (const end of side.ends)
     end.owesReconciliation = isSource && end.connection === 'Connected' && end.isPeerIncomplete ? 'as a source' : undefined
   for (const peer of linkedPeers(mesh, side)) {
-    if (peer.disk === 'Diskless' || side.disk === 'Diskless') continue
+    if (peer.disk === 'Diskless' || side.disk === 'Diskless' || silent.some((end) => end.peer === peer.node)) continue
     signal(mesh, peer, 'disturbed')
     if (peer.claim !== side.claim || peer.isPrimary || [side.disk, peer.disk].includes('Inconsistent')) continue
     const isCrash = mesh.hasReconnectRaces === true && writer?.isUp === false && writer.part !== 'replica'
@@ -232,7 +236,7 @@ export function loseMarks(mesh: Mesh, side: MeshSide, peer: MeshSide): void {
 function clearMarks(mesh: Mesh, a: MeshSide, b: MeshSide): void {
   for (const side of [a, b]) if (hasGap(side)) loseMarks(mesh, side === a ? b : a, side)
   if (!a.unsharedWrite || !b.unsharedWrite) for (const side of [a, b]) side.unsharedWrite &&= 'unmarked'
-  for (const end of [endTo(a, b.node), endTo(b, a.node)]) if (end) end.marks = 0
+  for (const end of [endTo(a, b.node), endTo(b, a.node)]) if (end) end.marks = end.staleMarks = 0
 }
 
 function meet(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): void {
@@ -471,6 +475,9 @@ function fits(mesh: Mesh, user: MeshSide, replica: MeshSide): boolean {
   return isBehind
 }
 
+/** On DRBD 9.3.5, a few blocks took about 200 ms. */
+const RECONCILIATION_MS = 200
+
 /** @returns whether they connect. */
 function joinDisks(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): boolean {
   const target = targetOf(mesh, a, b, events)
@@ -482,6 +489,11 @@ function joinDisks(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): bo
   // Two resync targets keep their marks for the source.
   if (target === undefined && a.disk === 'Inconsistent') return true
   if (target === undefined) {
+    const source = reconciliationSource(mesh, a, b)
+    if (source) {
+      Object.assign(source === a ? b : a, { disk: 'Inconsistent', syncSource: source.node, syncedAtMs: events.nowMs + RECONCILIATION_MS })
+      return true
+    }
     for (const side of [a, b]) if (hasGap(side)) side.isGapHidden = true
     if (mesh.hasNewHandshake !== true || [a.disk, b.disk].some((disk) => disk !== 'Consistent')) clearMarks(mesh, a, b)
     return true
@@ -673,10 +685,10 @@ function changeDisk(mesh: Mesh, side: MeshSide, events: MeshEvents): void {
       const ends = [endTo(side, peer.node), endTo(peer, side.node)]
       const isUnseen = mesh.hasReconnectRaces === true && !events.passes(side.node, peer.node)
       if (ends[1]) Object.assign(ends[1], { peerResyncs: ends[1].peerResyncs + 1, isPeerIncomplete: isUnseen })
-      for (const one of ends) if (one) one.marks = 0
+      for (const one of ends) if (one) one.marks = one.staleMarks = 0
       // Seen on DRBD 9.3.3: marks stay between the target and a third replica. The model keeps the latter's only for a Primary.
       if (mesh.hasReconnectRaces === true && peer !== source && peer.part === 'replica')
-        for (const one of side.isPrimary && peer.disk === 'UpToDate' ? ends : [ends[0]]) if (one) one.marks = 1
+        for (const one of side.isPrimary && peer.disk === 'UpToDate' ? ends : [ends[0]]) if (one) one.marks = one.staleMarks = 1
       if (peer.disk === 'UpToDate' && peer.claim !== side.claim) for (const one of ends) if (one) one.connection = 'Connecting'
     }
     if ((hadNewest || !side.isGapHidden) && !mesh.sides.some(({ head }) => contains(head, mesh.acknowledged))) events.lost(mesh, side)

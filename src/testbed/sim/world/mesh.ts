@@ -33,6 +33,8 @@ export interface MeshEnd {
   isOldSource?: boolean
   /** The writes that this replica has marked for the peer. */
   marks: number
+  /** Those of them that a resync from a third replica has left. */
+  staleMarks?: number
   /** Some of them were set at the loss of the writer, and are only in memory until a connection closes or opens. */
   hasUnsavedMarks?: boolean
   /** The writer has not told this replica which others have its last write. It does so 100 ms after each replica has confirmed the barrier. */
@@ -202,7 +204,7 @@ export interface Mesh extends WriteHistory {
   readonly hasReconnectRaces?: boolean | undefined
   /**
    * Seen on DRBD 9.3.5: a diskless writer that regains one replica outdates those that are connected to it, and stays frozen for them.
-   * And two Consistent replicas keep their marks when they meet.
+   * Two Consistent replicas keep their marks when they meet, and others copy them (mesh-reconciliation.ts).
    */
   readonly hasNewHandshake?: boolean | undefined
   sides: MeshSide[]
