@@ -1,5 +1,7 @@
 /** Causes the faults of a schedule. They overlap, so a link or a node returns when its last fault ends. */
 import { setTimeout as sleep } from 'node:timers/promises'
+import { DEMO_NAMESPACE } from '../../../src/testbed/stand-ins/cluster/fixtures.ts'
+import { amend } from '../../../src/testbed/stand-ins/cluster/objects.ts'
 import type { DemoNode } from '../../../src/testbed/stand-ins/nodes/node.ts'
 import { stretched } from '../../support/timing.ts'
 import { type NodeName, type Volume, volumeNamed } from './layout.ts'
@@ -10,7 +12,7 @@ import type { Site } from './site.ts'
 
 export class Faults {
   readonly #site: Site
-  /** How many faults hold each link or node down. */
+  /** How many faults hold each link, node or VM down. */
   readonly #holds = new Map<string, number>()
   readonly #boots = new Map<string, Promise<void>>()
 
@@ -47,6 +49,8 @@ export class Faults {
       }
       case 'snapshot':
         return onEach(fault.volumes, async (name) => linstor.snapshot(volumeNamed(name), stretched(fault.forMs)))
+      case 'vm-stop':
+        return onEach(fault.volumes, async (name) => this.#stopVm(name, fault.forMs))
       case 'adjust':
         linstor.adjust(fault.node)
         return this.#node(fault.node).reachesApi()
@@ -81,6 +85,19 @@ export class Faults {
         const cut = this.#hold(`${[from, other].toSorted().join()} ${isStorage}`, by)
         network.setFaults(from, other, { cut }, isStorage ? { path: 'storage' } : {})
       }
+    }
+    change(1)
+    await this.#wait(forMs)
+    change(-1)
+    return true
+  }
+
+  /** Replicas then meet without a writer. */
+  async #stopVm(name: string, forMs: number): Promise<boolean> {
+    const change = (by: 1 | -1): void => {
+      const runStrategy = this.#hold(name, by) ? 'Halted' : 'Always'
+      this.#site.note(`${name} is set to ${runStrategy}`)
+      amend(this.#site.store, 'virtualmachines', { namespace: DEMO_NAMESPACE, name }, ({ spec }) => void (spec.runStrategy = runStrategy))
     }
     change(1)
     await this.#wait(forMs)

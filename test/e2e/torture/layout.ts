@@ -23,14 +23,17 @@ export interface Volume {
   readonly replicas: readonly NodeName[]
   /** The node that its VM prefers. */
   readonly home: NodeName
-  /** A `bursts` writer is idle most of the time. An `idle` one writes only when it starts, and when the judge wakes it. */
-  readonly pace: 'steady' | 'bursts' | 'idle'
+  /**
+   * A `fast` writer seldom pauses for DRBD's `peer-ack-delay`, so a replica that loses it marks its last writes. A `bursts` writer is idle
+   * most of the time. An `idle` one writes only when it starts, and when the judge wakes it.
+   */
+  readonly pace: 'fast' | 'steady' | 'bursts' | 'idle'
 }
 
 const PLANS: readonly (readonly [Volume['replicas'], Volume['home'], Volume['pace']])[] = [
   [['a1', 'b1'], 'a2', 'steady'],
-  [['a1', 'b1'], 'b2', 'steady'],
-  [['a2', 'b2'], 'a1', 'steady'],
+  [['a1', 'b1'], 'b2', 'fast'],
+  [['a2', 'b2'], 'a1', 'fast'],
   [['a2', 'b2'], 'b1', 'bursts'],
   [['a1', 'b2'], 'a2', 'bursts'],
   [['a2', 'b1'], 'b2', 'bursts'],

@@ -80,7 +80,9 @@ export async function runRounds(site: Site, plan: Plan, tally: Tally, show: (lin
 
 /** Call it once for each site, when it ends. */
 export function countCosts(site: Site, tally: Tally): void {
-  const stalls = VOLUMES.flatMap(({ name, pace }) => stallsOf(site.history.of(name), pace === 'steady', stretched(STALL_MS)))
+  const stalls = VOLUMES.flatMap(({ name, pace }) =>
+    stallsOf(site.history.of(name), pace === 'fast' || pace === 'steady', stretched(STALL_MS)),
+  )
   tally.stallsMs.push(...stalls.map(({ lengthMs }) => lengthMs))
   tally.resyncsInKib.push(...resyncsInKib(site))
 }

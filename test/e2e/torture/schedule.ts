@@ -19,7 +19,7 @@ export type Fault =
   | { readonly kind: 'node-power' | 'room-power' | 'blackout' | 'reboot'; readonly nodes: readonly NodeName[]; readonly forMs: number }
   | { readonly kind: 'agent-restart' | 'agent-crash'; readonly node: NodeName; readonly forMs: number }
   | { readonly kind: 'flap-without-agent'; readonly node: NodeName; readonly link: Link; readonly outages: readonly Outage[] }
-  | { readonly kind: 'snapshot'; readonly volumes: readonly string[]; readonly forMs: number }
+  | { readonly kind: 'snapshot' | 'vm-stop'; readonly volumes: readonly string[]; readonly forMs: number }
   | { readonly kind: 'adjust'; readonly node: NodeName }
   | { readonly kind: 'new-disk'; readonly node: NodeName; readonly volumes: readonly string[] }
   | { readonly kind: 'migration'; readonly volumes: readonly string[] }
@@ -44,6 +44,7 @@ const WEIGHTS: Readonly<Record<FaultKind, number>> = {
   adjust: 1,
   'new-disk': 2,
   migration: 2,
+  'vm-stop': 2,
   'flap-without-agent': 1,
   blackout: 1,
 }
@@ -114,6 +115,8 @@ function drawFault(random: Random, kind: FaultKind): Fault {
       return { kind, node, link: { from: ROOMS[0], to: [ROOMS[1]], isStorage: false }, outages: drawFlap(random) }
     case 'snapshot':
       return { kind, volumes: some(random, names, 3), forMs: random.integer(500, 3_000) }
+    case 'vm-stop':
+      return { kind, volumes: some(random, names, 6), forMs: spread(random, 5_000, 60_000) }
     case 'adjust':
       return { kind, node }
     case 'new-disk': {

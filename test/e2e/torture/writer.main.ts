@@ -15,6 +15,7 @@ const SCAN_BLOCKS = 32
 const HOT_BLOCKS = 8
 /** A read checks one of the lane's last writes, which a fault is most likely to have lost. */
 const RECENT_WRITES = 24
+const FAST_FACTOR = 6
 /** In intervals. */
 const BURSTS = { every: 60, length: 18 }
 
@@ -60,6 +61,7 @@ async function write(ask: Ask, block: number): Promise<void> {
 }
 
 const isBusy = (): boolean =>
+  pace === 'fast' ||
   pace === 'steady' ||
   (pace === 'bursts' && (nowMs() / intervalMs + minor * BURSTS.length) % BURSTS.every < BURSTS.length) ||
   existsSync(wakeFileOf(observerLog, resource))
@@ -72,7 +74,7 @@ async function runLane(ask: Ask, lane: number): Promise<void> {
     await write(ask, block)
     if (written.unshift(block) > RECENT_WRITES) written.pop()
     await read(ask, written[below(written.length)] ?? block, 1)
-    do await sleep(intervalMs * (0.5 + Math.random()))
+    do await sleep((intervalMs / (pace === 'fast' ? FAST_FACTOR : 1)) * (0.5 + Math.random()))
     while (!isBusy() && !stopping.signal.aborted)
   }
 }
