@@ -1,6 +1,6 @@
 /** The link returns after a fence, and before the VMs have restarted. */
 import { expect, test } from 'vitest'
-import { endTo, type Mesh, type MeshSide, meshSideOn } from '../../src/testbed/sim/world/mesh.ts'
+import { endTo, hasGap, type Mesh, type MeshSide, meshSideOn } from '../../src/testbed/sim/world/mesh.ts'
 import { Site } from '../bench/site-life/site.ts'
 
 /** Without the API server, no VM restarts. With this seed, the demotion precedes the kill, so the model keeps the writes that hung. */
@@ -186,3 +186,33 @@ test('a slow takeover starts the generation before it connects the fenced replic
   expect([before > 0, unsharedWrites(site), site.suspects]).toEqual([true, 0, []])
   expect(site.harm([])).toMatchObject({ violations: [], copiedKib: 0 })
 })
+
+test.each([
+  ['is away', false],
+  ['is admitted, but its storage network is down', true],
+])(
+  'on DRBD 9.3.5, a replica that a VM has left in its own generation overwrites nothing if that VM stops while it %s',
+  async (_, isHeard) => {
+    const volumes = [{ home: 'b2', replicas: ['a1', 'b1'] }]
+    const site = new Site({ nodesOfRooms: [2, 3], paths: 2, hasReconnectRaces: true, hasNewHandshake: true, volumes, manualVms: [0] })
+    const gaps = () => site.world.volumes.flatMap(({ sides }) => sides).filter((side) => side.part === 'replica' && hasGap(side)).length
+    await site.wait(10_000)
+    for (const to of ['a2', 'b', 'witness', 'api']) site.apply({ kind: 'cut', from: 'a1', to, isOneWay: false })
+    site.apply({ kind: 'cut', from: 'b1', to: 'b2', isOneWay: false })
+    await site.wait(2_500)
+    site.apply({ kind: 'heal', between: ['b1', 'b2'] })
+    await site.wait(40_000)
+    if (isHeard) {
+      site.apply({ kind: 'heal' })
+      site.apply({ kind: 'cut', from: 'a1', to: 'b', isOneWay: false, path: 1 })
+      await site.wait(30_000)
+    }
+    expect([gaps(), site.writers]).toEqual([1, ['b2']])
+    site.apply({ kind: 'force-delete', vm: 0 })
+    await site.wait(30_000)
+    expect(site.writers).toEqual([undefined])
+    site.apply({ kind: 'heal' })
+    await site.wait(60_000)
+    expect([site.harm([]).violations, gaps(), site.suspects]).toEqual([[], 0, []])
+  },
+)

@@ -4,6 +4,9 @@
  * The writes that were in flight at the fence are on some replicas only. DRBD undoes them if the generations differ. Otherwise it erases
  * their marks, outdates both replicas, or begins a resync that hangs. A surviving writer starts a generation when it is thawed. A restarted
  * VM would do so only with its first write, so the takeover does it.
+ *
+ * A suspect replica can be in the survivor's generation too. Unless the survivor has a writer when the two meet, newer DRBD may then copy
+ * the marked blocks from the suspect, and so erase every write that it has missed.
  */
 import type { StorageEntry } from '../../../consensus/wire/storage-report.ts'
 import type { NextStep } from '../commands.ts'
@@ -18,8 +21,14 @@ import type { SurvivorView } from './survivor-view.ts'
 export interface NewGeneration {
   /** The last epoch in which a fenced node was the writer. */
   readonly writerEpoch: number
+  /** Since when a fenced replica has been suspect and away, while no peer is Primary. */
+  readonly exposedAtMs: number | undefined
   readonly isDue: boolean
 }
+
+/** The suspect then stays out even if it was admitted, and a failed command is repeated. */
+export const isUrgentGeneration = (generation: NewGeneration | undefined, nowMs: number): boolean =>
+  generation?.isDue === true && nowMs - (generation.exposedAtMs ?? -Infinity) < MAX_GENERATION_WAIT_MS
 
 export interface GenerationFacts {
   readonly resource: Resource
@@ -34,19 +43,30 @@ export interface GenerationFacts {
 const isBeforeThis = ({ self, fenced }: Pick<GenerationFacts, 'self' | 'fenced'>, one: Connection): boolean =>
   one.peer < self && !fenced.has(one.peer) && isConnectedUpToDate(one)
 
-/** @param isWritten a survivor has written without a lost replica, which starts the generation too */
+/** @param isWritten a survivor has written without a lost replica, which starts the generation too, unless that replica is suspect */
 export function nextNewGeneration(
   before: NewGeneration | undefined,
-  facts: Omit<GenerationFacts, 'statedFreezeMode'>,
+  facts: Omit<GenerationFacts, 'statedFreezeMode'> & { readonly suspects: Pick<ReadonlySet<string>, 'has'> },
   isWritten: boolean,
+  nowMs: number,
 ): NewGeneration | undefined {
-  const { resource, memory, fenced, reportOf } = facts
+  const { resource, memory, fenced, suspects, reportOf } = facts
   if (fenced.size === 0) return undefined
-  const writerEpoch = Math.max(...[...memory].map(([peer, { primaryInEpoch = -1 }]) => (fenced.has(peer) ? primaryInEpoch : -1)))
-  if (writerEpoch > (before?.writerEpoch ?? -1)) return { writerEpoch, isDue: true }
+  const { connections } = resource
+  const knownEpoch = before?.writerEpoch ?? -1
+  const writerEpoch = Math.max(
+    knownEpoch,
+    ...[...memory].map(([peer, { primaryInEpoch = -1 }]) => (fenced.has(peer) ? primaryInEpoch : -1)),
+  )
+  const isExposed =
+    connections.some(({ peer, connectionState }) => fenced.has(peer) && suspects.has(peer) && connectionState !== 'Connected') &&
+    connections.every(({ peerRole }) => peerRole !== 'Primary')
   const hasTakenOver = (one: Connection): boolean =>
     isBeforeThis(facts, one) && reportOf(one.peer)?.some(({ isUnlocked }) => isUnlocked) === true
-  return before?.isDue === true && (isWritten || resource.connections.some(hasTakenOver)) ? { ...before, isDue: false } : before
+  const isNew = writerEpoch > knownEpoch || (isExposed && before?.exposedAtMs === undefined)
+  const isStarted = (isWritten && !isExposed) || connections.some(hasTakenOver)
+  const exposedAtMs = isExposed ? (before?.exposedAtMs ?? nowMs) : undefined
+  return { writerEpoch, exposedAtMs, isDue: isNew || (before?.isDue === true && !isStarted) }
 }
 
 /** Without freeze mode, the fenced side may have acknowledged writes that a resync from it would save. */
@@ -68,13 +88,14 @@ interface ReportTimes {
 /** Whether a current replica keeps this fenced one out, because the generation is about to start. */
 export function awaitsGeneration(
   facts: Omit<GenerationFacts, 'self' | 'reportOf'>,
-  isDue: boolean,
+  generation: NewGeneration | undefined,
   lost: Connection,
   times: ReportTimes,
 ): boolean {
   const { resource, memory } = facts
   const { heardForMs, timedReportOf, nowMs } = times
   if (lost.connectionState === 'Connected' || isDisklessPeer(lost) || resource.role === 'Primary' || !wasFrozen(facts)) return false
+  if (isUrgentGeneration(generation, nowMs)) return true
   const lostAtMs = lostAtMsOf(memory, lost.peer, nowMs)
   // A writer that has lost this replica too resumes in its old generation, and waits for the fenced one (survivor.ts).
   const writers = resource.connections.filter(
@@ -91,10 +112,10 @@ export function awaitsGeneration(
   // The writer notices the same cut by its own timer.
   const startsAtThaw = ({ peer }: Connection): boolean =>
     nowMs - lostAtMs < CUT_SPREAD_MS || reportOf(peer)?.some(({ isFrozen }) => isFrozen) !== false
-  return Math.min(heardForMs, nowMs - lostAtMs) < MAX_GENERATION_WAIT_MS && (isDue || writers.some(startsAtThaw))
+  return Math.min(heardForMs, nowMs - lostAtMs) < MAX_GENERATION_WAIT_MS && (generation?.isDue === true || writers.some(startsAtThaw))
 }
 
-/** The last step of a takeover from the writer. The command also lifts every suspension, so nothing may be suspended or about to be. */
+/** The last step of a takeover. The command also lifts every suspension, so nothing may be suspended or about to be. */
 export function planNewGeneration(view: SurvivorView, self: string): NextStep | undefined {
   const { resource, shown, fenced, ordered } = view
   const { name, role, volumes, connections, suspended } = resource

@@ -180,7 +180,7 @@ const isReturnDue = ({ step, view }: Takeover): boolean =>
   step.kind === 'run' && step.command.kind === 'connect' && step.isFree === true && doubtWithoutLosers(view) === undefined
 
 function newGeneration({ facts, view }: Takeover): NextStep | undefined {
-  return facts.isNewGenerationDue && !facts.isInUse() ? planNewGeneration(view, facts.state.self.node) : undefined
+  return facts.newGeneration?.isDue === true && !facts.isInUse() ? planNewGeneration(view, facts.state.self.node) : undefined
 }
 
 function survivorCommand(takeover: Takeover): NextStep | undefined {

@@ -34,7 +34,7 @@ import type { SurvivorView } from './survivor-view.ts'
 import { suspectPeers } from '../volume/accusations.ts'
 import type { BitmapUuid } from '../volume/bitmap-uuids.ts'
 import { heldPeers } from './hold.ts'
-import { awaitsGeneration } from './new-generation.ts'
+import { awaitsGeneration, isUrgentGeneration, type NewGeneration } from './new-generation.ts'
 import { canStopReads, mayStopReading, type RepairView } from './repair.ts'
 import { awaitsSource } from './return-order.ts'
 import { lostAtMsOf } from '../volume/memory.ts'
@@ -93,8 +93,7 @@ export interface PlanFacts {
   readonly promotedTargets?: readonly string[]
   /** See kept-generation.ts. */
   readonly checkedPeers?: ReadonlySet<string>
-  /** See new-generation.ts. */
-  readonly isNewGenerationDue: boolean
+  readonly newGeneration?: NewGeneration | undefined
   /** See `HoldFacts`. */
   readonly hasFirewall: boolean
   readonly version?: string | undefined
@@ -128,7 +127,8 @@ export function fencedPeers(facts: PlanFacts, membership: Membership, resource: 
   const demoted = killed.filter((node) => isIdle(facts, membership, resource.name, node))
   // An admission is for one connection.
   const isAdmitted = (node: string): boolean =>
-    facts.ordered.has(node) && (isConnectedTo(resource, node) || facts.hasConnected?.(node) !== true)
+    facts.ordered.has(node) &&
+    (isConnectedTo(resource, node) || (facts.hasConnected?.(node) !== true && !isUrgentGeneration(facts.newGeneration, facts.nowMs)))
   const mayBeAdmitted = (node: NodeId): boolean =>
     (isAdmitted(node) || !isTooEarly(facts, membership, resource, node, demoted)) && mayBeRead(facts, membership, resource, node)
   const isAdmissible = (node: string): boolean => demoted.includes(node) && (isFenced || mayBeAdmitted(node as NodeId))
@@ -191,12 +191,11 @@ function isTooEarly(facts: PlanFacts, membership: Membership, resource: Resource
   if (formatOf(membership) >= FORMAT_WITH_VERDICTS && awaitsSource({ resource, fenceOf, reportOf, heardForMs, tried }, lost)) return true
   if (!isStillCurrent(saved.verdict, membership, self)) return false
   const statedFreezeMode = statedPeers(saved, membership)
-  return awaitsGeneration(
-    { resource: withoutOwnPromotion(facts, resource), memory, fenced, statedFreezeMode },
-    facts.isNewGenerationDue,
-    lost,
-    { heardForMs: heardForMs(node), timedReportOf: (peer) => timedReportOn(facts, membership, resource.name, peer), nowMs },
-  )
+  return awaitsGeneration({ resource: withoutOwnPromotion(facts, resource), memory, fenced, statedFreezeMode }, facts.newGeneration, lost, {
+    heardForMs: heardForMs(node),
+    timedReportOf: (peer) => timedReportOn(facts, membership, resource.name, peer),
+    nowMs,
+  })
 }
 
 /** @param rule of hold.ts */
@@ -219,6 +218,7 @@ export function holdOf(facts: PlanFacts, membership: Membership, resource: Resou
     hasFirewall,
     version,
     hasUnsavedMarks: saved.unsavedMarks !== undefined,
+    isSuspect: saved.suspicion !== undefined,
     refusals,
     firstReadAtMs,
     nowMs,

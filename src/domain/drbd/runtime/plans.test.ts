@@ -69,6 +69,20 @@ test('a copy that DRBD has refused is tried again after three seconds', async ()
   expect(attempts).toEqual([1, 1, 2])
 })
 
+test.each([
+  ['stays due for ten seconds beside a suspect replica', 0, 9_999, true],
+  ['is given up after that', 0, 10_000, false],
+  ['is given up at once otherwise', undefined, 0, false],
+])('a new generation that has failed %s', async (_, exposedAtMs, atMs, isDue) => {
+  const command = { kind: 'new-generation', resource: 'pvc-1', minors: [1001] } as const
+  const { plans, volume, failed, clock } = plansWith([11], false, { kind: 'run', command, why: '' })
+  volume.newGeneration = { writerEpoch: 1, exposedAtMs, isDue: true }
+  clock.atMs = atMs
+  plans.run(['pvc-1'])
+  await vi.waitFor(() => expect(failed).toHaveLength(1))
+  expect(volume.newGeneration.isDue).toBe(isDue)
+})
+
 test('a dry run logs the due command without running it', async () => {
   const { plans, volume, executed } = plansWith([], true)
   plans.run(['pvc-1'])

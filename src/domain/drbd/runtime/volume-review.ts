@@ -131,9 +131,6 @@ export class VolumeReview {
     )
     volumes.change(volume, { memory }, !isSameMemory(before, memory))
     const reportOf = (peer: string) => now && peers.on(name, peer as NodeId, now, nowMs)
-    const lost = { resource, self: this.#self, memory: before, fenced: state.epoch.fences }
-    const isWritten = saved.awaitingResync !== undefined
-    volume.newGeneration = nextNewGeneration(volume.newGeneration, { ...lost, reportOf: (peer) => reportOf(peer)?.ends }, isWritten)
     const mayWrite = (peer: string): boolean =>
       isUnfenced(peer) && (reportOf(peer)?.ends.some(({ isFrozen, isPeerUpToDate }) => !isFrozen || isPeerUpToDate) ?? true)
     volumes.change(volume, afterLostWrites(volume.saved, resource, mayWrite))
@@ -159,6 +156,9 @@ export class VolumeReview {
       ownPriority: () => this.#options.priorities?.priorityOf(name) ?? 0,
       nowMs,
     })
+    const lost = { resource, self: this.#self, memory: before, fenced: state.epoch.fences, suspects: volume.suspects }
+    const isWritten = saved.awaitingResync !== undefined
+    volume.newGeneration = nextNewGeneration(volume.newGeneration, { ...lost, reportOf: (peer) => reportOf(peer)?.ends }, isWritten, nowMs)
     if (now) this.#admit(volume, now)
     // Older formats cannot say that a disk is not ready.
     if (now === undefined || this.hasOldFormat()) return
@@ -307,7 +307,7 @@ export class VolumeReview {
       hasConnected: (peer) => volume.hasConnected(peer),
       promotedTargets: volume.promotedTargets,
       checkedPeers: volume.checkedPeers,
-      isNewGenerationDue: volume.newGeneration?.isDue === true,
+      newGeneration: volume.newGeneration,
       isKilled: volume.needsDemotion,
       hasFirewall: hasFirewall(host.facts()),
       version: volumes.drbdVersion,

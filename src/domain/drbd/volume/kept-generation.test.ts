@@ -61,12 +61,13 @@ describe('a surviving replica', () => {
   })
 })
 
-test('only a bitmap UUID of zero shows a kept generation', () => {
+test('a bitmap UUID that is zero or the current one shows a kept generation', () => {
   // From DRBD 9.3.3, in the second outage of an idle VM's replica, with each value of `on-no-quorum`.
   const outputs = [
     '49A51F37E38E3DDE:0000000000000000:B564C67D2168165C:1111111111111110',
     'ED22816722CB50F6:9D07DA6C1D3530C4:D7652EB2101B6E18:1111111111111110',
     'pvc-1: No such resource',
+    '75D41B87DBD8A06C:75D41B87DBD8A06D:1111111111111110:0000000000000000:1:1:1:0:0:0:0:0:0:1:0:1:1:1',
   ]
-  expect(outputs.map(isKeptGeneration)).toEqual([true, false, false])
+  expect(outputs.map(isKeptGeneration)).toEqual([true, false, false, true])
 })

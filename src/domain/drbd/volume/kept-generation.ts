@@ -37,8 +37,9 @@ export function planQuorumPolicy(view: GenerationView): Run | undefined {
 }
 
 /**
- * Asks DRBD once, while a fenced replica is away. Without a bitmap UUID for it, no generation has started since. The usual volume needs no
- * command: its writer has the option, and one of two replicas also sees that no resync follows (accusations.ts).
+ * Asks DRBD once, while a fenced replica is away. Without a bitmap UUID for it, or with the current one, no generation has started
+ * since. The usual volume needs no command: its writer has the option, and one of two replicas also sees that no resync follows
+ * (accusations.ts).
  * @param checked the peers that it has asked about since they began to miss writes
  */
 export function planGenerationCheck(
@@ -63,5 +64,5 @@ export function planGenerationCheck(
   return undefined
 }
 
-/** @param output of `drbdsetup get-gi`, which begins with the current UUID and the bitmap UUID */
-export const isKeptGeneration = (output: string): boolean => /^[\dA-F]{16}:0{16}:/.test(output)
+/** @param output of `drbdsetup get-gi`, which begins with the current UUID and the bitmap UUID. Their last digit includes a role. */
+export const isKeptGeneration = (output: string): boolean => /^([\dA-F]{15})[\dA-F]:(?:0{16}|\1[\dA-F]):/.test(output)
