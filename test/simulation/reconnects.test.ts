@@ -115,6 +115,27 @@ test.each([
   expect(site.harm([])).toMatchObject({ violations: [], down: 0, killed: 0, copiedKib: 0 })
 })
 
+test.each([
+  ['of a suspect replica', false],
+  ['of every connection, while the agent of the sound replica restarts,', true],
+])('on DRBD 9.3.5, a short cut %s makes no other replica suspect', async (_, restarts) => {
+  const site = await siteOf({ hasNewHandshake: true, fullCopyMs: 3_600_000 })
+  const { nodes, volumes } = site.world
+  for (const volume of volumes) {
+    Object.assign(nodes[indexOf(site, 'a1')]?.storage?.runtime.saved(volume.name) ?? {}, { suspicion: { kind: 'full' } })
+    volume.changes += 1
+  }
+  await site.wait(10_000)
+  cutStorage(site, 'a1', ['b1', 'b2'])
+  if (restarts) cutStorage(site, 'b1', ['b2'])
+  if (restarts) site.apply({ kind: 'install', target: 'b1', backMs: 8_000 })
+  await site.wait(3_000)
+  site.apply({ kind: 'heal' })
+  await site.wait(30_000)
+  expect(site.suspects).toEqual(volumes.map(({ name }) => `${name} on a1`))
+  expect(site.harm([])).toMatchObject({ violations: [], down: 0, killed: 0 })
+})
+
 test('no replica is outdated if a flap lets the writer reach only one of two for a moment', async () => {
   const site = await siteOf()
   cutStorage(site, 'b2', ['a1', 'b1'])

@@ -7,7 +7,7 @@ import { remembered } from '../../../../test/support/survivor-views.ts'
 import type { StorageEntry } from '../../../consensus/wire/storage-report.ts'
 import { HOLD_SETTLE_MS, MAX_HOLD_MS, MAX_WRITER_WAIT_MS, SILENT_BEFORE_LOSS_MS } from '../times.ts'
 import { NEW_VOLUME } from '../volume/saved-volume.ts'
-import { heldPeers, type HoldFacts, planHold, unattendedReplicas, unreadyReplicas, waitingWriters } from './hold.ts'
+import { afterCut, heldPeers, type HoldFacts, planHold, unattendedReplicas, unreadyReplicas, waitingWriters } from './hold.ts'
 
 const cutOff = (own: Parameters<typeof volumeWith>[1] = {}, ends: Readonly<Record<string, End>> = {}) =>
   volumeWith({ a1: AWAY, a2: { ...WRITER, ...AWAY }, ...ends }, own)
@@ -30,6 +30,45 @@ test.each(['UpToDate', 'Consistent'] as const)('a replica that is %s keeps the o
   const held = heldPeers({ ...facts, resource: cutOff({ disk }) })
   expect(planHold(cutOff(), held, facts)?.command).toMatchObject({ kind: 'disconnect-force', peer: 'a1' })
   expect(planHold(cutOff({}, { a1: { ...AWAY, connectionState: 'StandAlone' } }), held, facts)).toBeUndefined()
+})
+
+describe('a suspect replica', () => {
+  const MARKED = { ...AWAY, outOfSyncKib: 8 }
+  const THREE = cutOff({}, { a1: MARKED, b2: {} })
+  const suspect = { ...facts, resource: cutOff({}, { a1: MARKED }), isSuspect: true, version: '9.3.5' }
+
+  const reporting = (node: string, entry: StorageEntry) => (peer: string) =>
+    peer === node ? { ends: [entry], receivedAtMs: 2_000 } : undefined
+
+  test('that has marks keeps the writer out too, on newer DRBD', () => {
+    expect([...heldPeers(suspect)]).toEqual(['a2', 'a1'])
+    expect([...heldPeers({ ...suspect, isSuspect: false })]).toEqual(['a1'])
+  })
+
+  test.each([
+    ['a1', 'a2'],
+    ['a2', 'a1'],
+  ])('admits the other replica first, once %s reports its connection to %s', (node, other) => {
+    const reportOf = reporting(node, storageEntry(other, { isConnected: true, isOwnUpToDate: node === 'a1', isPrimary: node === 'a2' }))
+    expect([...heldPeers({ ...suspect, reportOf })]).toEqual(['a2'])
+  })
+
+  test.each([
+    ['on DRBD 9.3.3', { version: '9.3.3' }],
+    ['without marks', { resource: cutOff() }],
+    ['if that one is Outdated', { resource: cutOff({}, { a1: { ...MARKED, peerDiskState: 'Outdated' } }) }],
+    ['if the writer has a disk', { resource: cutOff({}, { a1: MARKED, a2: AWAY }) }],
+    ['if that one is suspect too', { reportOf: reporting('a1', storageEntry('a2', { isOwnUpToDate: false })) }],
+    ['while it is connected to a third one', { resource: THREE, shown: snapshotOf(THREE).shown[0] }],
+  ])('keeps only the other replica out %s', (_, change) => {
+    expect([...heldPeers({ ...suspect, ...change })]).toEqual(['a1'])
+  })
+
+  test('keeps the writer out before a reading has shown the marks', () => {
+    const cutAtMs = new Map(['a1', 'a2'].map((peer) => [peer, 1_000]))
+    const resource = afterCut(volumeWith({ a1: {}, a2: WRITER }), undefined, cutAtMs, 900)
+    expect([...heldPeers({ ...suspect, resource })]).toEqual(['a2', 'a1'])
+  })
 })
 
 test('behind a firewall, the disconnect waits until a handshake from before the last loss would show', () => {

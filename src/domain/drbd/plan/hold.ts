@@ -6,6 +6,7 @@
  *   one beside another      a diskless writer     the same, for the one that the writer reaches second; they disconnect when it is back
  *   one beside another      that replica          the writer has reached only that one, and DRBD outdates this one if it is lost again
  *   one beside the writer   one without an agent  as in the first row, which that replica's agent would enforce
+ *   a suspect with marks    a diskless writer     newer DRBD copies those blocks to the other replica, unless only that one has the writer
  *   one with unsaved marks  a diskless writer     a power loss erases the marks of its last writes; one disconnect saves them
  *   an incomplete replica   a diskless writer     the writer starts a data generation that no complete replica has, and refuses all of them
  *   one without a source    a running writer      DRBD calls its half-finished copy UpToDate
@@ -57,6 +58,7 @@ export interface HoldFacts {
   readonly version?: string | undefined
   /** See `nextUnsavedMarks`. */
   readonly hasUnsavedMarks?: boolean
+  readonly isSuspect?: boolean
   readonly refusals?: Refusals
   /** When this process first read DRBD. */
   readonly firstReadAtMs: number
@@ -105,7 +107,7 @@ export function afterCut(
     ...one,
     connectionState: 'Connecting',
     peerRole: 'Unknown',
-    volumes: one.volumes.map((volume) => ({ ...volume, replicationState: 'Off', peerDiskState: 'DUnknown' })),
+    volumes: one.volumes.map((volume) => ({ ...volume, replicationState: 'Off', peerDiskState: 'DUnknown', outOfSyncKib: undefined })),
   })
   const { connections } = resource
   return connections.some(isDoomed) ? { ...resource, connections: connections.map((one) => (isDoomed(one) ? lost(one) : one)) } : undefined
@@ -183,6 +185,26 @@ function needsResyncFirst(facts: HoldFacts, { peer: writer }: Connection): boole
   return facts.refusals?.has(writer) === true && isThawed && ends.some((end) => end.isPeerUpToDate)
 }
 
+/**
+ * Newer DRBD resyncs the blocks that either replica has marked when the two meet. Unless only one has the writer, a suspect one can be the
+ * source. Marks that are not read yet count.
+ */
+function mayOverwrite({ isSuspect, version, reportOf }: HoldFacts, replicas: readonly Connection[]): boolean {
+  const isAtRisk = (one: Connection): boolean => {
+    const [end] = reportOf(one.peer)?.ends ?? []
+    return !isKnownBehind(one) && (end === undefined || isOfCompleteDisk(end)) && one.volumes.some(({ outOfSyncKib }) => outOfSyncKib !== 0)
+  }
+  const isAlone = replicas.every(({ connectionState }) => connectionState !== 'Connected')
+  return isSuspect === true && hasNewHandshake(version) && isAlone && replicas.some(isAtRisk)
+}
+
+/** Either agent may be down. */
+function hasRegained(facts: HoldFacts, replica: string, writer: string): boolean {
+  const reaches = (node: string, other: string): boolean =>
+    endsSince(facts, writer, node)?.some((end) => end.peer === other && end.isConnected) === true
+  return reaches(replica, writer) || reaches(writer, replica)
+}
+
 /** The peers that are disconnected, and stay so. */
 export function heldPeers(facts: HoldFacts): ReadonlySet<string> {
   const { resource, memory, reportOf } = facts
@@ -197,6 +219,8 @@ export function heldPeers(facts: HoldFacts): ReadonlySet<string> {
     // A disconnect lets the writer's connection begin anew afterwards. DRBD itself would pause for up to 13 s between two attempts.
     const back = [...waitingWriters(facts)].filter((writer) => endsSince(facts, writer, writer) !== undefined)
     const replicas = connections.filter((one) => !isDisklessPeer(one) && mayHold(facts, one) && !first.includes(one))
+    if (diskless.length > 0 && mayOverwrite(facts, replicas))
+      return namesOf([...diskless, ...replicas.filter((one) => !diskless.some(({ peer }) => hasRegained(facts, one.peer, peer)))])
     const mayLeave = (one: Connection): boolean =>
       (back.length > 0 || hasWriterAlone(facts, one, diskless)) && isConnectedUpToDate(one) && isConfirmed(memory?.get(one.peer))
     const unsaved = facts.hasUnsavedMarks === true ? diskless.filter(({ connectionState }) => connectionState !== 'StandAlone') : []
@@ -208,9 +232,8 @@ export function heldPeers(facts: HoldFacts): ReadonlySet<string> {
   }
   const isServed = ({ peer: writer }: Connection): boolean => {
     const endsOf = (node: string): readonly StorageEntry[] => endsSince(facts, writer, node) ?? []
-    const reaches = (node: string, other: string): boolean => endsOf(node).some((end) => end.peer === other && end.isConnected)
     const isLeftOut = (one: Connection): boolean =>
-      one.connectionState === 'Connected' && isComplete(one) && !reaches(one.peer, writer) && !reaches(writer, one.peer)
+      one.connectionState === 'Connected' && isComplete(one) && !hasRegained(facts, one.peer, writer)
     if (connections.some((one) => mayHold(facts, one) && isLeftOut(one))) return false
     // DRBD may have outdated every replica, and only the writer's connection then ends that.
     if (hasDisk(resource, 'Outdated')) {
