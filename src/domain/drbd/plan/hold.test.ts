@@ -59,6 +59,7 @@ describe('a suspect replica', () => {
     ['if that one is Outdated', { resource: cutOff({}, { a1: { ...MARKED, peerDiskState: 'Outdated' } }) }],
     ['if the writer has a disk', { resource: cutOff({}, { a1: MARKED, a2: AWAY }) }],
     ['if that one is suspect too', { reportOf: reporting('a1', storageEntry('a2', { isOwnUpToDate: false })) }],
+    ['if that one has rebooted', { reportOf: reporting('a1', storageEntry('a2', { isOwnUpToDate: true, repair: { isUnready: true } })) }],
     ['while it is connected to a third one', { resource: THREE, shown: snapshotOf(THREE).shown[0] }],
   ])('keeps only the other replica out %s', (_, change) => {
     expect([...heldPeers({ ...suspect, ...change })]).toEqual(['a1'])

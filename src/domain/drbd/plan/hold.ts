@@ -192,7 +192,9 @@ function needsResyncFirst(facts: HoldFacts, { peer: writer }: Connection): boole
 function mayOverwrite({ isSuspect, version, reportOf }: HoldFacts, replicas: readonly Connection[]): boolean {
   const isAtRisk = (one: Connection): boolean => {
     const [end] = reportOf(one.peer)?.ends ?? []
-    return !isKnownBehind(one) && (end === undefined || isOfCompleteDisk(end)) && one.volumes.some(({ outOfSyncKib }) => outOfSyncKib !== 0)
+    // The writer keeps out a rebooted replica until that has met this one.
+    const isSound = end === undefined || (end.isOwnUpToDate && end.repair?.isUnready !== true)
+    return !isKnownBehind(one) && isSound && one.volumes.some(({ outOfSyncKib }) => outOfSyncKib !== 0)
   }
   const isAlone = replicas.every(({ connectionState }) => connectionState !== 'Connected')
   return isSuspect === true && hasNewHandshake(version) && isAlone && replicas.some(isAtRisk)
