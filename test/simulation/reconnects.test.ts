@@ -1,6 +1,6 @@
 /** The order of reconnects beside a diskless writer. Each of these left a VM down or a replica behind on real DRBD. */
 import { expect, test } from 'vitest'
-import { copyAnew } from '../../src/testbed/sim/world/mesh-changes.ts'
+import { copyAnew, runMeshCommand } from '../../src/testbed/sim/world/mesh-changes.ts'
 import { endTo, hasGap, type Mesh, type MeshSide, meshSideOn, writeToMesh } from '../../src/testbed/sim/world/mesh.ts'
 import { Site, type SitePlan } from '../bench/site-life/site.ts'
 
@@ -382,4 +382,13 @@ test('a flap costs no full copy although the agent of the remote replica is down
   await site.wait(60_000)
   expect([site.suspects, countOf(site, 'drbd copy-all')]).toEqual([[], 0])
   expect(site.harm([])).toMatchObject({ violations: [], down: 0, killed: 0 })
+})
+
+test('a writer declines the orderly disconnect of its last replica, as on DRBD 9.3.3 and 9.3.5', async () => {
+  const site = await siteOf()
+  const [volume] = site.world.volumes as readonly [Mesh]
+  const replicas = volume.sides.filter(({ part }) => part === 'replica')
+  const command = { kind: 'disconnect', peerNodeId: indexOf(site, 'b2') }
+  expect(replicas.map((side) => runMeshCommand(volume, side, command, site.world.timeline.nowMs))).toEqual([true, false])
+  expect(replicas.map(({ disk }) => disk)).toEqual(['Outdated', 'UpToDate'])
 })
