@@ -10,9 +10,7 @@ const roomCut = [10_000, ...cut('b', ...isolated)] as const
 export const guardMutations: readonly DirectedMutation[] = [
   {
     name: 'a pause leaves out the last pod',
-    edits: [
-      edit('domain/containment/pods.ts#Pods.contain', 'this.#pause(found)', 'this.#pause(found.slice(0, -1))'),
-    ],
+    edits: [edit('domain/containment/pods.ts#Pods.contain', 'this.#pause(found)', 'this.#pause(found.slice(0, -1))')],
     caughtBy: 'P1 single writer',
     seeds: 3,
     schedule: (seed) => scheduleOf(seed, { planned: [roomCut], untilMs: 22_000, isLeftUnrepaired: true }),
