@@ -119,6 +119,9 @@ function endsSince(facts: HoldFacts, writer: string, node: string): readonly Sto
   return report && report.receivedAtMs > heldSinceMs(facts, writer) ? report.ends : undefined
 }
 
+const reportsConnection = (facts: HoldFacts, writer: string, node: string, other: string): boolean =>
+  endsSince(facts, writer, node)?.some((end) => end.peer === other && end.isConnected) === true
+
 /** Whether this replica may disconnect from the other complete ones. */
 function mayPart(facts: HoldFacts): boolean {
   const { resource, hasFirewall } = facts
@@ -170,9 +173,8 @@ export function unattendedReplicas(facts: HoldFacts): ReadonlySet<string> {
 
 /** The writer has reached only that replica. If it is lost again, DRBD keeps that one Consistent, and can outdate this one. */
 function hasWriterAlone(facts: HoldFacts, { peer }: Connection, writers: readonly Connection[]): boolean {
-  const reaches = ({ peer: writer }: Connection): boolean =>
-    endsSince(facts, writer, peer)?.some((end) => end.peer === writer && end.isConnected) === true
-  return hasDisk(facts.resource, 'UpToDate') && writers.some(reaches) && mayPart(facts)
+  const hasWriter = writers.some(({ peer: writer }) => reportsConnection(facts, writer, peer, writer))
+  return hasDisk(facts.resource, 'UpToDate') && hasWriter && mayPart(facts)
 }
 
 /**
@@ -201,11 +203,8 @@ function mayOverwrite({ isSuspect, version, reportOf }: HoldFacts, replicas: rea
 }
 
 /** Either agent may be down. */
-function hasRegained(facts: HoldFacts, replica: string, writer: string): boolean {
-  const reaches = (node: string, other: string): boolean =>
-    endsSince(facts, writer, node)?.some((end) => end.peer === other && end.isConnected) === true
-  return reaches(replica, writer) || reaches(writer, replica)
-}
+const hasRegained = (facts: HoldFacts, replica: string, writer: string): boolean =>
+  reportsConnection(facts, writer, replica, writer) || reportsConnection(facts, writer, writer, replica)
 
 /** The peers that are disconnected, and stay so. */
 export function heldPeers(facts: HoldFacts): ReadonlySet<string> {
