@@ -6,6 +6,7 @@ import {
   connectionStates,
   diskStates,
   holdsRequest,
+  isResyncSource,
   type PeerVolume,
   replicationStates,
   type Resource,
@@ -60,12 +61,20 @@ function readResource(json: JsonReader): Resource {
     ...(total(diskless, 'upper-pending') > total(peerDevices, 'pending') && { heldAtKib: total(peerDevices, 'sent') }),
     ...(total(peerDevices, 'sent') > 0 && { hasWritten: true }),
     ...(isSecondPrimary && diskless.length === 0 && { writtenKib: total(devices, 'written') }),
+    ...(connections.some(isResyncSource) && { copiedKib: copiedKib(json, devices) }),
     volumes: volumes.toSorted(byVolume),
     connections: connections.toSorted(byPeerNodeId),
   }
 }
 
 const total = (objects: readonly JsonReader[], key: string): number => objects.reduce((sum, one) => sum + (one.statistic(key) ?? 0), 0)
+
+/** `received` of the source would omit empty blocks. Blocks with equal checksums are not written, and DRBD counts them in sectors. */
+function copiedKib(json: JsonReader, devices: readonly JsonReader[]): number {
+  const peerDevices = json.allObjects('connections').flatMap((one) => one.allObjects('peer_devices'))
+  const clients = peerDevices.filter((one) => one.boolean('peer-client'))
+  return total(devices, 'written') - total(clients, 'received') + total(peerDevices, 'rs-same-csum') / 2
+}
 
 const readVolume = (json: JsonReader): Volume => ({
   volume: json.number('volume'),
