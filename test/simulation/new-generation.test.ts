@@ -35,6 +35,32 @@ test.each([
   expect(site.harm([])).toMatchObject({ violations: [], down: 0, copiedKib: 0 })
 })
 
+test.each([
+  ['after', 8_000],
+  ['before', 0],
+])("the writes that were in flight are resynced if the writer's node is back %s the fence of a replica", async (_, afterMs) => {
+  const volumes = Array.from({ length: 4 }, () => ({ home: 'b2', replicas: ['a1', 'b1'] }))
+  const site = new Site({ seed: 3, nodesOfRooms: [3, 3], hasReconnectRaces: true, rebootMs: [2_000, 2_000], volumes })
+  await site.wait(10_000)
+  site.beginEvent()
+  for (const from of ['a', 'b']) site.apply({ kind: 'cut', from, to: 'api', isOneWay: false })
+  site.apply({ kind: 'power-off', target: 'a1' })
+  await site.wait(12_000)
+  site.apply({ kind: 'power-off', target: 'b2' })
+  await site.wait(1_000 + afterMs)
+  site.apply({ kind: 'power-on', target: 'b2' })
+  await site.wait(20_000)
+  const before = unsharedWrites(site)
+  const fenced = site.members.filter(({ standing }) => standing === 'fenced').map(({ node }) => node)
+  site.apply({ kind: 'power-on', target: 'a1' })
+  await site.wait(40_000)
+  const unmarked = site.world.volumes.flatMap(({ sides }) => sides).filter(({ unsharedWrite }) => unsharedWrite === 'unmarked')
+  expect([fenced, before, unmarked.length, site.suspects]).toEqual([['a1'], 4, 0, []])
+  site.apply({ kind: 'heal' })
+  await site.wait(60_000)
+  expect(site.harm([])).toMatchObject({ violations: [], down: 0, copiedKib: 0 })
+})
+
 test('a fenced replica stays out while it is connected to a frozen writer', async () => {
   const site = await afterFence('b2', ['a1', 'b1'])
   site.apply({ kind: 'stop', target: 'b2', forMs: 10_000 })

@@ -4,30 +4,46 @@ import { AWAY, volumeWith, WRITER } from '../../../../test/support/repair-readin
 import { nextNewGeneration } from './new-generation.ts'
 
 const STOPPED = { ...WRITER, peerRole: 'Secondary' } as const
+const LOST = { ...WRITER, ...AWAY }
+const HAD_WRITER = { suspects: [], written: [], memory: new Map([['a2', { primaryInEpoch: 0 }]]) }
 
-function after(before, a2, { suspects = ['b1'], b1 = AWAY } = {}) {
-  const facts = { self: 'a1', memory: new Map(), fenced: new Set(['b1']), suspects: new Set(suspects), reportOf: () => undefined }
-  return nextNewGeneration(before, { ...facts, resource: volumeWith({ b1, a2 }) }, true, 1_000)
+function after(before, a2, { suspects = ['b1'], written = ['b1'], memory = new Map(), ends = { b1: AWAY } } = {}) {
+  const facts = { self: 'a1', memory, fenced: new Set(['b1']), suspects: new Set(suspects), reportOf: () => undefined }
+  return nextNewGeneration(before, { ...facts, resource: volumeWith({ ...ends, a2 }) }, new Set(written), 1_000)
 }
 
 test('a generation is due when the writer stops while a fenced replica is suspect, although the writer has written', () => {
   const running = after(undefined, WRITER)
   const stopped = after(running, STOPPED)
-  expect([running, stopped, after(stopped, STOPPED)].map(({ isDue }) => isDue)).toEqual([false, true, true])
+  expect([running, stopped?.isDue, after(stopped, STOPPED)?.isDue]).toEqual([undefined, true, true])
+})
+
+test('it is due after the loss of a writer that is not fenced, even if that node returns as Secondary', () => {
+  const lost = after(undefined, LOST, HAD_WRITER)
+  expect([lost?.isDue, after(lost, STOPPED, { ...HAD_WRITER, memory: new Map() })?.isDue]).toEqual([true, true])
+})
+
+test('it is due for a second replica, although the writer has written without the first', () => {
+  expect(after(undefined, LOST, { ...HAD_WRITER, written: ['b1'], ends: { b1: AWAY, b2: AWAY } })?.isDue).toBe(true)
 })
 
 test('it is tried once for each stop of the writer', () => {
   const tried = { ...after(undefined, STOPPED), isDue: false }
-  expect([after(tried, STOPPED).isDue, after(after(tried, WRITER), STOPPED).isDue]).toEqual([false, true])
+  expect([after(tried, STOPPED)?.isDue, after(after(tried, WRITER), STOPPED)?.isDue]).toEqual([false, true])
 })
 
-test('it is no longer due once the writer is back', () => {
-  expect(after(after(undefined, { ...WRITER, ...AWAY }), WRITER).isDue).toBe(false)
+test('it is tried again if the replica becomes suspect', () => {
+  expect(after({ ...after(undefined, LOST, HAD_WRITER), isDue: false }, LOST)?.isDue).toBe(true)
 })
 
 test.each([
-  ['is not suspect', { suspects: [] }],
-  ['is connected', { b1: {} }],
-])('none is due if the fenced replica %s', (_, change) => {
-  expect(after(undefined, STOPPED, change).isDue).toBe(false)
+  ['the writer is back', WRITER, HAD_WRITER],
+  ['the writer has written without a replica that is not suspect', STOPPED, { ...HAD_WRITER, written: ['b1'] }],
+  ['the fenced replica is connected', LOST, { ...HAD_WRITER, ends: { b1: {} } }],
+])('it is no longer due if %s', (_, a2, change) => {
+  expect(after(after(undefined, LOST, HAD_WRITER), a2, change)).toBeUndefined()
+})
+
+test('none is due for a volume that had no writer', () => {
+  expect(after(undefined, STOPPED, { ...HAD_WRITER, memory: new Map() })).toBeUndefined()
 })

@@ -1,7 +1,7 @@
 /**
  * The survivors start a new data generation before a fenced replica returns (docs/protocol/freeze-mode.md, "A new data generation"). Pure.
  *
- * The writes that were in flight at the fence are on some replicas only. DRBD undoes them if the generations differ. Otherwise it erases
+ * The writes that were in flight at the loss of a writer are on some replicas only. DRBD undoes them if the generations differ. Otherwise it erases
  * their marks, outdates both replicas, or begins a resync that hangs. A surviving writer starts a generation when it is thawed. A restarted
  * VM would do so only with its first write, so the takeover does it.
  *
@@ -17,11 +17,11 @@ import { lostAtMsOf, type ReplicaMemory } from '../volume/memory.ts'
 import type { PeerReport } from '../volume/suspicion.ts'
 import type { SurvivorView } from './survivor-view.ts'
 
+type Peers = Pick<ReadonlySet<string>, 'has'>
+
 /** Not saved, because a second attempt changes nothing. */
 export interface NewGeneration {
-  /** The last epoch in which a fenced node was the writer. */
-  readonly writerEpoch: number
-  /** Since when a fenced replica has been suspect and away, while no peer is Primary. */
+  /** Since when one of the absent replicas has been fenced and suspect. */
   readonly exposedAtMs: number | undefined
   readonly isDue: boolean
 }
@@ -34,7 +34,7 @@ export interface GenerationFacts {
   readonly resource: Resource
   readonly self: string
   readonly memory: ReplicaMemory
-  readonly fenced: Pick<ReadonlySet<string>, 'has' | 'size'>
+  readonly fenced: Peers
   readonly statedFreezeMode: ReadonlySet<string>
   readonly reportOf: (peer: string) => readonly StorageEntry[] | undefined
 }
@@ -43,30 +43,28 @@ export interface GenerationFacts {
 const isBeforeThis = ({ self, fenced }: Pick<GenerationFacts, 'self' | 'fenced'>, one: Connection): boolean =>
   one.peer < self && !fenced.has(one.peer) && isConnectedUpToDate(one)
 
-/** @param isWritten a survivor has written without a lost replica, which starts the generation too, unless that replica is suspect */
+/**
+ * A generation is due once for each time without a writer, while a replica is away that may differ from this one in the same generation.
+ * @param written the replicas without which a writer has written. That starts a generation too, unless the replica is suspect
+ */
 export function nextNewGeneration(
   before: NewGeneration | undefined,
-  facts: Omit<GenerationFacts, 'statedFreezeMode'> & { readonly suspects: Pick<ReadonlySet<string>, 'has'> },
-  isWritten: boolean,
+  facts: Omit<GenerationFacts, 'statedFreezeMode'> & { readonly suspects: Peers },
+  written: Peers | undefined,
   nowMs: number,
 ): NewGeneration | undefined {
   const { resource, memory, fenced, suspects, reportOf } = facts
-  if (fenced.size === 0) return undefined
   const { connections } = resource
-  const knownEpoch = before?.writerEpoch ?? -1
-  const writerEpoch = Math.max(
-    knownEpoch,
-    ...[...memory].map(([peer, { primaryInEpoch = -1 }]) => (fenced.has(peer) ? primaryInEpoch : -1)),
-  )
-  const isExposed =
-    connections.some(({ peer, connectionState }) => fenced.has(peer) && suspects.has(peer) && connectionState !== 'Connected') &&
-    connections.every(({ peerRole }) => peerRole !== 'Primary')
+  const away = connections.filter((one) => one.connectionState !== 'Connected' && !isDisklessPeer(one))
+  if (away.length === 0 || connections.some(({ peerRole }) => peerRole === 'Primary')) return undefined
+  const hadWriter = before !== undefined || [...memory.values()].some(({ primaryInEpoch }) => primaryInEpoch !== undefined)
+  const isExposed = away.some(({ peer }) => fenced.has(peer) && suspects.has(peer))
+  if (!isExposed && (!hadWriter || away.every(({ peer }) => written?.has(peer)))) return undefined
   const hasTakenOver = (one: Connection): boolean =>
     isBeforeThis(facts, one) && reportOf(one.peer)?.some(({ isUnlocked }) => isUnlocked) === true
-  const isNew = writerEpoch > knownEpoch || (isExposed && before?.exposedAtMs === undefined)
-  const isStarted = (isWritten && !isExposed) || connections.some(hasTakenOver)
+  const isNew = before === undefined || (isExposed && before.exposedAtMs === undefined)
   const exposedAtMs = isExposed ? (before?.exposedAtMs ?? nowMs) : undefined
-  return { writerEpoch, exposedAtMs, isDue: isNew || (before?.isDue === true && !isStarted) }
+  return { exposedAtMs, isDue: (isNew || before.isDue) && !connections.some(hasTakenOver) }
 }
 
 /** Without freeze mode, the fenced side may have acknowledged writes that a resync from it would save. */

@@ -76,7 +76,7 @@ test.each([
 ])('a new generation that has failed %s', async (_, exposedAtMs, atMs, isDue) => {
   const command = { kind: 'new-generation', resource: 'pvc-1', minors: [1001] } as const
   const { plans, volume, failed, clock } = plansWith([11], false, { kind: 'run', command, why: '' })
-  volume.newGeneration = { writerEpoch: 1, exposedAtMs, isDue: true }
+  volume.newGeneration = { exposedAtMs, isDue: true }
   clock.atMs = atMs
   plans.run(['pvc-1'])
   await vi.waitFor(() => expect(failed).toHaveLength(1))

@@ -157,8 +157,8 @@ export class VolumeReview {
       nowMs,
     })
     const lost = { resource, self: this.#self, memory: before, fenced: state.epoch.fences, suspects: volume.suspects }
-    const isWritten = saved.awaitingResync !== undefined
-    volume.newGeneration = nextNewGeneration(volume.newGeneration, { ...lost, reportOf: (peer) => reportOf(peer)?.ends }, isWritten, nowMs)
+    const endsOf = (peer: string) => reportOf(peer)?.ends
+    volume.newGeneration = nextNewGeneration(volume.newGeneration, { ...lost, reportOf: endsOf }, saved.awaitingResync, nowMs)
     if (now) this.#admit(volume, now)
     // Older formats cannot say that a disk is not ready.
     if (now === undefined || this.hasOldFormat()) return
