@@ -1,6 +1,6 @@
 /** Room b has returned from a fence, and its link fails again before its nodes vote. Each volume draws its own order of reconnects. */
 import { expect, test } from 'vitest'
-import { loseEnd } from '../../src/testbed/sim/world/mesh-kernel.ts'
+import { loseEnd } from '../../src/testbed/sim/world/mesh-losses.ts'
 import { endTo, meshSideOn } from '../../src/testbed/sim/world/mesh.ts'
 import { Site } from '../bench/site-life/site.ts'
 

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest'
 import { checkReads } from '../../src/testbed/sim/observer/repairs.ts'
 import { bindPod } from '../../src/testbed/sim/world/api.ts'
 import { attachUser, runMeshCommand } from '../../src/testbed/sim/world/mesh-changes.ts'
-import { loseEnd } from '../../src/testbed/sim/world/mesh-kernel.ts'
+import { loseEnd } from '../../src/testbed/sim/world/mesh-losses.ts'
 import {
   awaitsOutdatedReplica,
   endTo,

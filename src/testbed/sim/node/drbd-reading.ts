@@ -30,7 +30,7 @@ import {
   mistrusts,
   staysConsistent,
 } from '../world/mesh.ts'
-import { oldSources } from '../world/mesh-kernel.ts'
+import { oldSources } from '../world/mesh-handshakes.ts'
 import type { SimNode, World } from '../world/world.ts'
 
 /** Options are read less often than the status, so the two may disagree. */

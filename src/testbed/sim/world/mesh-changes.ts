@@ -1,6 +1,8 @@
 /** External changes to a DRBD volume: commands, reboots, disk failures and LINSTOR. */
 import type { DrbdCommand } from '../../../domain/drbd/commands.ts'
-import { beginGeneration, loseEnd, loseMarks, resyncSources, saveMarks } from './mesh-kernel.ts'
+import { resyncSources } from './mesh-disks.ts'
+import { beginGeneration } from './mesh-handshakes.ts'
+import { loseEnd, loseMarks, saveMarks } from './mesh-losses.ts'
 import {
   absentReplicas,
   arePeers,

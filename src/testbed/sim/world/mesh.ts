@@ -55,7 +55,7 @@ export interface MeshEnd {
   isStranded?: boolean
   /** Only the peer has completed the handshake. This end stays Connecting until one of them disconnects. */
   isHalfOpen?: boolean
-  /** A snapshot's `resume-io` has begun a data generation without the peer. See `refuses` in mesh-kernel.ts. */
+  /** A snapshot's `resume-io` has begun a data generation without the peer. See `refuses` in mesh-handshakes.ts. */
   hasMissedGeneration?: boolean
   /** After a resync to the peer, it has kept its bitmap UUID. Their next resync copies every block, unless they reconnect as equals first. */
   hasStaleUuid?: boolean
