@@ -5,10 +5,10 @@ import { nextNewGeneration } from './new-generation.ts'
 
 const STOPPED = { ...WRITER, peerRole: 'Secondary' } as const
 const LOST = { ...WRITER, ...AWAY }
-const HAD_WRITER = { suspects: [], written: [], memory: new Map([['a2', { primaryInEpoch: 0 }]]) }
+const HAD_WRITER = { suspects: [], written: [], memory: new Map([['a2', { primaryInEpoch: 0, lostAtMs: 0 }]]) }
 
-function after(before, a2, { suspects = ['b1'], written = ['b1'], memory = new Map(), ends = { b1: AWAY } } = {}) {
-  const facts = { self: 'a1', memory, fenced: new Set(['b1']), suspects: new Set(suspects), reportOf: () => undefined }
+function after(before, a2, { suspects = ['b1'], written = ['b1'], memory = new Map(), ends = { b1: AWAY }, ...more } = {}) {
+  const facts = { self: 'a1', memory, fenced: new Set(['b1']), suspects: new Set(suspects), reportOf: () => undefined, ...more }
   return nextNewGeneration(before, { ...facts, resource: volumeWith({ ...ends, a2 }) }, new Set(written), 1_000)
 }
 
@@ -39,9 +39,27 @@ test('it is tried again if the replica becomes suspect', () => {
 test.each([
   ['the writer is back', WRITER, HAD_WRITER],
   ['the writer has written without a replica that is not suspect', STOPPED, { ...HAD_WRITER, written: ['b1'] }],
-  ['the fenced replica is connected', LOST, { ...HAD_WRITER, ends: { b1: {} } }],
+  ['the replica is back, and not fenced', LOST, { ...HAD_WRITER, ends: { b1: {} }, fenced: new Set() }],
 ])('it is no longer due if %s', (_, a2, change) => {
   expect(after(after(undefined, LOST, HAD_WRITER), a2, change)).toBeUndefined()
+})
+
+test('it stays due beside a new writer until that has written', () => {
+  const opened = after(after(undefined, LOST, HAD_WRITER), WRITER, { ...HAD_WRITER, memory: new Map() })
+  expect([opened?.isDue, after(opened, WRITER, { suspects: [] })]).toEqual([true, undefined])
+})
+
+test('it is due if the writer is demoted before the fenced replica is disconnected', () => {
+  expect(after(undefined, STOPPED, { ...HAD_WRITER, ends: { b1: {} } })?.isDue).toBe(true)
+})
+
+test('a second survivor waits until the first has taken over from every lost peer, and no longer relies on it once it is lost', () => {
+  const beside = (before, a1, unlocked) => {
+    const reportOf = () => unlocked.map((peer) => ({ peer, isUnlocked: true }))
+    return after(before, LOST, { ...HAD_WRITER, self: 'b2', ends: { a1, b1: AWAY }, reportOf })
+  }
+  const takenOver = beside(undefined, {}, ['a2', 'b1'])
+  expect([beside(undefined, {}, ['b1'])?.isDue, takenOver, beside(takenOver, AWAY, ['a2', 'b1'])?.isDue]).toEqual([true, undefined, true])
 })
 
 test('none is due for a volume that had no writer', () => {

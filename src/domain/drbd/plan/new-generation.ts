@@ -39,12 +39,14 @@ export interface GenerationFacts {
   readonly reportOf: (peer: string) => readonly StorageEntry[] | undefined
 }
 
+const isAway = ({ connectionState }: Connection): boolean => connectionState !== 'Connected'
+
 /** Of several surviving replicas, the first starts the generation. The others get it from that one. */
 const isBeforeThis = ({ self, fenced }: Pick<GenerationFacts, 'self' | 'fenced'>, one: Connection): boolean =>
   one.peer < self && !fenced.has(one.peer) && isConnectedUpToDate(one)
 
 /**
- * A generation is due once for each time without a writer, while a replica is away that may differ from this one in the same generation.
+ * A generation is due once for each time without a writer, while a lost replica may differ from this one in the same generation.
  * @param written the replicas without which a writer has written. That starts a generation too, unless the replica is suspect
  */
 export function nextNewGeneration(
@@ -55,16 +57,23 @@ export function nextNewGeneration(
 ): NewGeneration | undefined {
   const { resource, memory, fenced, suspects, reportOf } = facts
   const { connections } = resource
-  const away = connections.filter((one) => one.connectionState !== 'Connected' && !isDisklessPeer(one))
-  if (away.length === 0 || connections.some(({ peerRole }) => peerRole === 'Primary')) return undefined
-  const hadWriter = before !== undefined || [...memory.values()].some(({ primaryInEpoch }) => primaryInEpoch !== undefined)
-  const isExposed = away.some(({ peer }) => fenced.has(peer) && suspects.has(peer))
-  if (!isExposed && (!hadWriter || away.every(({ peer }) => written?.has(peer)))) return undefined
+  const lost = connections.filter((one) => isAway(one) || fenced.has(one.peer))
+  const replicas = lost.filter((one) => !isDisklessPeer(one))
   const hasTakenOver = (one: Connection): boolean =>
-    isBeforeThis(facts, one) && reportOf(one.peer)?.some(({ isUnlocked }) => isUnlocked) === true
+    isBeforeThis(facts, one) && lost.every(({ peer }) => reportOf(one.peer)?.some((end) => end.peer === peer && end.isUnlocked))
+  if (replicas.length === 0 || connections.some(hasTakenOver)) return undefined
+  const isUnwritten = replicas.some(({ peer }) => written?.has(peer) !== true)
+  const writers = connections.filter(({ peerRole }) => peerRole === 'Primary').map(({ peer }) => memory.get(peer))
+  if (writers.length > 0) {
+    // A new writer starts one only with its first write. One that is back from a cut waits for the fenced replica instead.
+    const isBack = writers.some((one) => one?.primaryInEpoch !== undefined && one.lostAtMs !== undefined)
+    return before?.isDue === true && isUnwritten && !isBack ? { exposedAtMs: undefined, isDue: true } : undefined
+  }
+  const hadWriter = before !== undefined || [...memory.values()].some(({ primaryInEpoch }) => primaryInEpoch !== undefined)
+  const isExposed = replicas.some((one) => isAway(one) && fenced.has(one.peer) && suspects.has(one.peer))
+  if (!isExposed && !(hadWriter && isUnwritten)) return undefined
   const isNew = before === undefined || (isExposed && before.exposedAtMs === undefined)
-  const exposedAtMs = isExposed ? (before?.exposedAtMs ?? nowMs) : undefined
-  return { exposedAtMs, isDue: (isNew || before.isDue) && !connections.some(hasTakenOver) }
+  return { exposedAtMs: isExposed ? (before?.exposedAtMs ?? nowMs) : undefined, isDue: isNew || before.isDue }
 }
 
 /** Without freeze mode, the fenced side may have acknowledged writes that a resync from it would save. */
