@@ -1,9 +1,9 @@
 /** The proposer's half of choosing an epoch (docs/protocol/choosing.md, "Arbitrate"): prepare, ask the witness last, accept, send. Pure. */
 import { acceptedValues, compareBallots } from './acceptor.ts'
-import { hasStatedVersion, isHeard } from './contact.ts'
+import { hasStatedVersion, isHeard, signOfLife } from './contact.ts'
 import { mayBeOutnumbered, MISSED_READS } from './cut-off.ts'
 import type { Attempt } from './epoch.ts'
-import { isDecidedBy } from './forced.ts'
+import { isDecidedBy, isForced } from './forced.ts'
 import type { NodeId } from './ids.ts'
 import { learn } from './learning.ts'
 import {
@@ -158,8 +158,17 @@ export function advance(state: State, out: Outbox, nowMs: number): void {
   const allowedMs =
     timeoutFactor(state) * state.timings.attemptMs + (attempt.phase === 'prepare' ? arbitrationDelayMs(state, now, attempt) : 0)
   if (nowMs - attempt.phaseAtMs > allowedMs) return end(state, out, attempt, `no answer in phase ${attempt.phase}`, nowMs)
+  const life = lateSignOfLife(state, now, attempt, nowMs)
+  if (life !== undefined) return end(state, out, attempt, `veto: ${life}`, nowMs)
   if (attempt.phase === 'prepare') advancePrepare(state, out, now, attempt, nowMs)
   else if (attempt.phase === 'accept') advanceAccept(state, out, now, attempt, nowMs)
+}
+
+/** An outage can end while its fence waits for the witness. Once a voter may have accepted the value, it must be finished. */
+function lateSignOfLife(state: State, now: Membership, { phase, value, hasAdopted }: Attempt, nowMs: number): string | undefined {
+  if (hasAdopted || isForced(value) || (phase !== 'prepare' && phase !== 'witness-read')) return undefined
+  const lost = newlyFenced(now, value).filter((node) => !consentedNodes(value).has(node))
+  return lost.map((node) => signOfLife(state, node, nowMs)).find((life) => life !== undefined)
 }
 
 function advancePrepare(state: State, out: Outbox, now: Membership, attempt: Attempt, nowMs: number): void {
