@@ -161,7 +161,7 @@ export interface Resource {
   /** Set while it has a disk, and is connected to a second Primary: how much both have written to that disk. */
   readonly writtenKib?: number
   /** Set while it is a resync target: a counter that grows with the resync, but not with a diskless peer's writes. */
-  readonly copiedKib?: number
+  readonly copiedKib?: number | undefined
   readonly volumes: readonly Volume[]
   readonly connections: readonly Connection[]
   /** How often events2 reported a local disk as Inconsistent. */

@@ -14,7 +14,7 @@ test('the source of a resync is the peer that sends, and otherwise one that is p
 test('a resync moves while its amount changes or it is paused', () => {
   const movedAtMs = (replicationState: 'SyncTarget' | 'PausedSyncT', outOfSyncKib: number) => {
     const first = nextProgress(undefined, volumeWith({ b1: { replicationState, outOfSyncKib: 64 } }), 0)
-    return nextProgress(first, volumeWith({ b1: { replicationState, outOfSyncKib } }), 90_000)?.movedAtMs
+    return nextProgress(first, volumeWith({ b1: { replicationState, outOfSyncKib } }), 90_000)?.moved.atMs
   }
   expect([movedAtMs('SyncTarget', 64), movedAtMs('SyncTarget', 60), movedAtMs('PausedSyncT', 64)]).toEqual([0, 90_000, 90_000])
 })
@@ -27,23 +27,23 @@ test('an empty resync from a third replica does not hide the progress of the oth
 })
 
 test.each([
-  ['running', 10_000, true],
-  ['stalled', 0, false],
-])('the marks of a %s resync shrink beside a busy writer, and it last moved at %i ms', (name, movedAtMs, hasRate) => {
+  ['running', 10_000],
+  ['stalled', 0],
+])('the marks of a %s resync shrink beside a busy writer, and it last moved at %i ms', (name, movedAtMs) => {
   const [first, second] = [1, 2].map((number) => parseStatus(drbdFixture(`${name}-resync-${number}.status`))[0])
   const before = nextProgress(undefined, first, 0)
   const after = nextProgress(before, second, 10_000)
-  expect([after.leftKib < before.leftKib, after.movedAtMs, 'kibPerSecond' in after]).toEqual([true, movedAtMs, hasRate])
+  expect([after.leftKib < before.leftKib, after.moved.atMs]).toEqual([true, movedAtMs])
 })
 
 test.each([
-  ['writes in flight have lowered the counter in between', [100, 92, 100], 0],
-  ['the counter passes its highest value', [100, 92, 104], 20_000],
-  ['the counter wraps', [2 ** 31 - 4, 8], 10_000],
-])('the last progress is found if %s', (_, counters, movedAtMs) => {
+  ['writes in flight lower the counter for a moment', [100, 92, 100], 4, 0],
+  ['the counter passes its highest value', [100, 92, 104], 4, 20_000],
+  ['DRBD throttles it for a VM that clears many marks', [100, 100, 100, 100], 32_768, 20_000],
+])('the last progress of a resync is found if %s', (_, counters, stepKib, movedAtMs) => {
   const last = counters.reduce((before, copiedKib, index) => {
-    const resource = volumeWith({ b1: { replicationState: 'SyncTarget', outOfSyncKib: 64 - index } }, { copiedKib })
+    const resource = volumeWith({ b1: { replicationState: 'SyncTarget', outOfSyncKib: 2 ** 20 - index * stepKib } }, { copiedKib })
     return nextProgress(before, resource, 10_000 * index)
   }, undefined)
-  expect(last.movedAtMs).toBe(movedAtMs)
+  expect(last.moved.atMs).toBe(movedAtMs)
 })

@@ -6,23 +6,21 @@ export interface ResyncProgress {
   /** Of the connection to the source. */
   readonly losses: number | undefined
   readonly leftKib: number
-  /** The highest `copiedKib` so far. Writes that are in flight lower it for a moment. */
-  readonly copiedKib?: number | undefined
   readonly kibPerSecond?: number
   readonly atMs: number
   /** The last sample that showed progress or a pause. */
-  readonly movedAtMs: number
+  readonly moved: Pick<Resource, 'copiedKib'> & { readonly leftKib: number; readonly atMs: number }
 }
 
 /** Each change is reported to every peer. */
 const SAMPLE_EVERY_MS = 10_000
 
-/** A larger drop shows that a counter has wrapped. DRBD's least rate makes up for a smaller one within `IDLE_RESYNC_MS`. */
-const MAX_IN_FLIGHT_KIB = 64 * 1_024
+/** DRBD copies nothing while a VM clears marks faster than `c-min-rate`. At its default, that is twice this amount in `IDLE_RESYNC_MS`. */
+const THROTTLED_KIB = 64 * 1_024
 
 /** A VM's writes to marked blocks clear those marks too. */
-const hasCopiedNothing = ({ copiedKib: before }: ResyncProgress, copiedKib: number | undefined): boolean =>
-  before !== undefined && copiedKib !== undefined && copiedKib <= before && copiedKib > before - MAX_IN_FLIGHT_KIB
+const hasMoved = ({ moved }: ResyncProgress, leftKib: number, copiedKib = Infinity): boolean =>
+  copiedKib > (moved.copiedKib ?? 0) || moved.leftKib - leftKib >= THROTTLED_KIB
 
 /** Returns `before` itself between two samples. */
 export function nextProgress(before: ResyncProgress | undefined, resource: Resource, nowMs: number): ResyncProgress | undefined {
@@ -33,18 +31,11 @@ export function nextProgress(before: ResyncProgress | undefined, resource: Resou
   const running = longest('SyncTarget')
   const connection = running ?? longest('PausedSyncT')
   if (connection === undefined) return undefined
-  const sample = {
-    source: connection.peer,
-    losses: connection.losses,
-    leftKib: markedKib(connection),
-    copiedKib,
-    atMs: nowMs,
-    movedAtMs: nowMs,
-  }
+  const leftKib = markedKib(connection)
+  const sample = { source: connection.peer, losses: connection.losses, leftKib, atMs: nowMs, moved: { copiedKib, leftKib, atMs: nowMs } }
   if (before?.source !== sample.source || before.losses !== sample.losses) return sample
   if (nowMs - before.atMs < SAMPLE_EVERY_MS) return before
-  if (running && (sample.leftKib === before.leftKib || hasCopiedNothing(before, copiedKib)))
-    return { ...sample, copiedKib: before.copiedKib, movedAtMs: before.movedAtMs }
-  const kibPerSecond = Math.round((1_000 * (before.leftKib - sample.leftKib)) / (nowMs - before.atMs))
-  return kibPerSecond > 0 ? { ...sample, kibPerSecond } : sample
+  const isIdle = running !== undefined && (leftKib === before.leftKib || !hasMoved(before, leftKib, copiedKib))
+  const kibPerSecond = Math.round((1_000 * (before.leftKib - leftKib)) / (nowMs - before.atMs))
+  return { ...sample, ...(isIdle && { moved: before.moved }), ...(kibPerSecond > 0 && { kibPerSecond }) }
 }

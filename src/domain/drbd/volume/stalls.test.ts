@@ -4,6 +4,7 @@ import { storageEntry } from '../../../../test/support/storage-entry.ts'
 import type { Resource } from '../model.ts'
 import { planReconnect } from '../plan/repair.ts'
 import { alarmsOf } from './alarms.ts'
+import { nextProgress } from './resync-progress.ts'
 import { isStuckForGood, nextDiffering, nextStalls, type Stalls } from './stalls.ts'
 
 const withB1 = (b1: End, own: Parameters<typeof volumeWith>[1] = {}) => volumeWith({ b1, a2: WRITER }, own)
@@ -142,6 +143,21 @@ test('a resync is no progress while its target does not reach the writer', () =>
     return isStuckForGood(nextStalls(resynced, repairReading('a1', idle, { said, nowMs: 12_000 })).get('b1'), 22_000)
   }
   expect([hasAlarm(true), hasAlarm(false)]).toEqual([false, true])
+})
+
+test.each([
+  ['copies nothing is reconnected, and then raises an alarm', 0, true],
+  ['copies a little is left alone', 4, false],
+])('a resync whose marks a VM clears, and that %s', (_, copiedPerSample, isStalled) => {
+  let [stalls, progress, losses]: [Stalls, ReturnType<typeof nextProgress>, number] = [new Map(), undefined, 0]
+  for (let sample = 0; sample <= 130; sample++) {
+    const source = { replicationState: 'SyncTarget', outOfSyncKib: 4_096 - 8 * sample, losses } as const
+    const resource = withB1(source, { disk: 'Inconsistent', copiedKib: sample * copiedPerSample })
+    progress = nextProgress(progress, resource, 10_000 * sample)
+    stalls = nextStalls(stalls, repairReading('a1', resource, { nowMs: 10_000 * sample }), progress)
+    if (reconnects(resource, 10_000 * sample, stalls)) losses += 1
+  }
+  expect([losses, isStuckForGood(stalls.get('b1'), 1_300_000)]).toEqual([isStalled ? 2 : 0, isStalled])
 })
 
 test('a Primary reconnects after ten seconds if only its peer is connected', () => {

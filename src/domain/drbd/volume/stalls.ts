@@ -95,7 +95,7 @@ function isStuck(reading: StallReading, connection: Connection, resync: ResyncPr
   const connected = resource.connections.filter(({ connectionState }) => connectionState === 'Connected')
   // A replica that cannot reach the writer stays incomplete after any resync, and a disk stays Consistent while a peer is away.
   const reachesWriter = isAllConnected(resource) || connected.some(({ peerRole }) => peerRole === 'Primary')
-  if (resync?.source === connection.peer) return reachesWriter && resync.atMs - resync.movedAtMs >= IDLE_RESYNC_MS
+  if (resync?.source === connection.peer) return reachesWriter && resync.atMs - resync.moved.atMs >= IDLE_RESYNC_MS
   // A resync with a third replica, or a paused one, is progress.
   if (!connected.every(({ volumes }) => volumes.every(({ replicationState }) => replicationState === 'Established'))) return false
   if (hasDisk(resource, 'Inconsistent')) return reachesWriter && isConnectedUpToDate(connection)
@@ -123,9 +123,10 @@ export function nextStalls(before: Stalls, reading: StallReading, resync?: Resyn
     const hasProgress = isInSync || (isResyncing && !lacksWriter(connection, reading))
     const wasStuck = known?.kind === 'half-open' ? known.waitedMs > 0 : known !== undefined && known.kind !== 'marked'
     const hasBothDisks = ![resource, connection].some((end) => hasDisk(end, 'Diskless'))
+    const isCopying = resync?.kibPerSecond !== undefined && resync.moved.atMs === resync.atMs
     const isUnsettled = isDiskless(resource)
       ? connection.connectionState !== 'Connected'
-      : hasBothDisks && !(hasProgress && (!hasDisk(resource, 'Inconsistent') || resync?.kibPerSecond !== undefined))
+      : hasBothDisks && !(hasProgress && (!hasDisk(resource, 'Inconsistent') || isCopying))
     const isRetrying = wasStuck && isUnsettled
     const otherwise = isHalfOpen(connection, reading) ? 'half-open' : isMarked ? 'marked' : isRetrying ? 'retrying' : undefined
     const kind = isStuck(reading, connection, resync) ? 'stuck' : otherwise
