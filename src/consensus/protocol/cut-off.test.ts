@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { agent, fencing, first, heartbeat, lifeOf } from '../../../test/support/protocol-states.ts'
 import { contactOf } from './contact.ts'
-import { isOutnumbered, mayBeOutnumbered } from './cut-off.ts'
+import { isOutnumbered, lateSignOfLife, mayBeOutnumbered } from './cut-off.ts'
 import type { Attempt } from './epoch.ts'
 import { nodeId } from './ids.ts'
 import { nodeVoter } from './membership.ts'
@@ -53,4 +53,19 @@ it.each([
   const attempt = { value: fencing(first, 'a1', 'a2'), promises, startedAtMs: NOW_MS - 300 } as Attempt
   expect(isOutnumbered(state, first, NOW_MS)).toBe(false)
   expect(mayBeOutnumbered(state, first, attempt, NOW_MS)).toBe(expected)
+})
+
+it.each([
+  ['a1 has acked', { ackedAgoMs: 100 }, true],
+  ['a1 is only heard', {}, false],
+  ['a1 is only heard, and room b has the older data', { isRoomBehind: true }, true],
+  ['a1 has acked, but the value was adopted', { ackedAgoMs: 100, hasAdopted: true }, false],
+  ['a1 has acked, but the value was sent to the witness', { ackedAgoMs: 100, phase: 'witness-swap' }, false],
+])('decides whether b2 gives up its fence of room a if %s', (_, { ackedAgoMs = 3_100, isRoomBehind, ...change }, expected) => {
+  const { state } = agent('b2')
+  Object.assign(state.process, { isRoomBehind })
+  contactOf(state, nodeId('a1')).heardAtMs = NOW_MS
+  state.epoch.grants.set(nodeVoter(nodeId('a1'), lifeOf(nodeId('a1'))), NOW_MS - ackedAgoMs + state.timings.permitMs)
+  const attempt = { value: fencing(first, 'a1', 'a2'), phase: 'prepare', hasAdopted: false, ...change } as Attempt
+  expect(lateSignOfLife(state, first, attempt, NOW_MS) !== undefined).toBe(expected)
 })

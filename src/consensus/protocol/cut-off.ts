@@ -1,8 +1,9 @@
 /** Keeps an agent from taking its own lost connection for the silence of others (docs/protocol/choosing.md, "When the judge is cut off"). Pure. */
-import { contactOf, isHeard, lastLifeMs } from './contact.ts'
+import { contactOf, hearsOtherVoter, isHeard, lastLifeMs, signOfLife } from './contact.ts'
 import type { Attempt } from './epoch.ts'
+import { isForced } from './forced.ts'
 import type { NodeId } from './ids.ts'
-import { confirmationIn, consentedNodes, type Membership, newlyFenced, nodeVoter, votesOf } from './membership.ts'
+import { confirmationIn, consentedNodes, type Member, type Membership, newlyFenced, nodeVoter, votesOf } from './membership.ts'
 import type { State } from './state.ts'
 
 /** After this many missed reads, a node counts as unable to reach the witness. */
@@ -88,3 +89,37 @@ export function mayBeOutnumbered(state: State, now: Membership, attempt: Attempt
   }
   return !hasAdopted && newlyFenced(now, value).some(isForSilence) && isOutnumbered(state, now, nowMs, isOnThisSide)
 }
+
+/** The nodes that the attempt would fence without their consent, as long as no voter can have accepted that. */
+function undecidedNodes(now: Membership, { phase, value, hasAdopted }: Attempt): readonly NodeId[] {
+  if (hasAdopted || isForced(value) || (phase !== 'prepare' && phase !== 'witness-read')) return []
+  return newlyFenced(now, value).filter((node) => !consentedNodes(value).has(node))
+}
+
+/**
+ * An outage can end while its fence waits for the witness. An ack shows that the other side hears this one too, and so gives up its own
+ * attempt if it has the older data. Without that, the room with the newest data could give up alone, and lose.
+ */
+export function lateSignOfLife(state: State, now: Membership, attempt: Attempt, nowMs: number): string | undefined {
+  const { epoch, process, timings } = state
+  const hasAcked = ({ node, incarnation }: Member): boolean =>
+    (epoch.grants.get(nodeVoter(node, incarnation)) ?? -Infinity) - timings.permitMs > nowMs - timings.detectMs
+  const undecided = undecidedNodes(now, attempt)
+  return now.members
+    .filter((member) => undecided.includes(member.node) && (process.isRoomBehind === true || hasAcked(member)))
+    .map(({ node }) => signOfLife(state, node, nowMs))
+    .find((life) => life !== undefined)
+}
+
+/** One heartbeat is due within the first, and its ack within the second. */
+const RETURN_HEARTBEATS = 2
+
+/** An agent that hears no voter on its own side, and has just missed the witness too, lets its peers answer first. */
+export function mayHaveBeenCutOff(state: State, now: Membership, attempt: Attempt, nowMs: number): boolean {
+  const { backAtMs } = state.process.witness
+  const isJustBack = isWitnessMissed(state, nowMs) || nowMs - backAtMs < RETURN_HEARTBEATS * state.timings.heartbeatMs
+  return isJustBack && undecidedNodes(now, attempt).length > 0 && !hearsOtherVoter(state, attempt.value, nowMs)
+}
+
+export const isWitnessMissed = ({ process, timings }: State, nowMs: number): boolean =>
+  nowMs - process.witness.heardAtMs > MISSED_READS * timings.witnessReadMs

@@ -60,6 +60,9 @@ export interface WitnessView {
   /** Send time of the last read that the witness counted as an ack, and of the last that it answered at all. */
   ackedAtMs: number
   answeredAtMs: number
+  /** When its last answer arrived, and the first one after a gap. */
+  heardAtMs: number
+  backAtMs: number
   /** Since when it answers and is current, Infinity: not. */
   currentSinceMs: number
   /** When this process first knew of the highest version, from an answer or from a peer. */
@@ -311,6 +314,8 @@ const newWitnessView = (isConfigured: boolean): WitnessView => ({
   register: undefined,
   ackedAtMs: -Infinity,
   answeredAtMs: -Infinity,
+  heardAtMs: -Infinity,
+  backAtMs: -Infinity,
   currentSinceMs: Infinity,
   seenAtMs: -Infinity,
   memory: undefined,

@@ -35,7 +35,9 @@ const LATER_STAGGER_HEARTBEATS = 0.1
 /** Starts at most one attempt. An unfinished value goes first, then a fence, then the requests of operators and nodes. */
 export function proposeNext(state: State, out: Outbox, nowMs: number): void {
   const membership = state.durable.membership
-  if (!membership || state.epoch.attempt || nowMs < state.process.nextAttemptAtMs) return
+  if (!membership || state.epoch.attempt) return
+  forgetEndedOutage(state, membership, nowMs)
+  if (nowMs < state.process.nextAttemptAtMs) return
   if (state.epoch.hasConflict || !state.epoch.isUnderstood) return
   const { own } = state.epoch
   if (own?.incarnation !== state.self.incarnation) return
@@ -64,6 +66,15 @@ export function proposeNext(state: State, out: Outbox, nowMs: number): void {
     return
   }
   proposeOnce(state, out, membership, proposal, nowMs)
+}
+
+/** The backoff and the wait of one outage must not count for the next, or they would decide which room wins it. */
+function forgetEndedOutage(state: State, now: Membership, nowMs: number): void {
+  const { epoch, process, timings } = state
+  if (!process.proposalKey.startsWith('fence:') || fenceProposal(state, now, suspects(state, now, nowMs), nowMs)) return
+  process.proposalKey = ''
+  epoch.failedAttempts = 0
+  process.nextAttemptAtMs = Math.min(process.nextAttemptAtMs, nowMs + timeoutFactor(state) * timings.attemptMs)
 }
 
 /** Logs fences that a suspension or a brake holds back, in case the operator forgot about it. */

@@ -1,9 +1,9 @@
 /** The proposer's half of choosing an epoch (docs/protocol/choosing.md, "Arbitrate"): prepare, ask the witness last, accept, send. Pure. */
 import { acceptedValues, compareBallots } from './acceptor.ts'
-import { hasStatedVersion, isHeard, signOfLife } from './contact.ts'
-import { mayBeOutnumbered, MISSED_READS } from './cut-off.ts'
+import { hasStatedVersion, isHeard } from './contact.ts'
+import { lateSignOfLife, mayBeOutnumbered, mayHaveBeenCutOff, MISSED_READS } from './cut-off.ts'
 import type { Attempt } from './epoch.ts'
-import { isDecidedBy, isForced } from './forced.ts'
+import { isDecidedBy } from './forced.ts'
 import type { NodeId } from './ids.ts'
 import { learn } from './learning.ts'
 import {
@@ -164,13 +164,6 @@ export function advance(state: State, out: Outbox, nowMs: number): void {
   else if (attempt.phase === 'accept') advanceAccept(state, out, now, attempt, nowMs)
 }
 
-/** An outage can end while its fence waits for the witness. Once a voter may have accepted the value, it must be finished. */
-function lateSignOfLife(state: State, now: Membership, { phase, value, hasAdopted }: Attempt, nowMs: number): string | undefined {
-  if (hasAdopted || isForced(value) || (phase !== 'prepare' && phase !== 'witness-read')) return undefined
-  const lost = newlyFenced(now, value).filter((node) => !consentedNodes(value).has(node))
-  return lost.map((node) => signOfLife(state, node, nowMs)).find((life) => life !== undefined)
-}
-
 function advancePrepare(state: State, out: Outbox, now: Membership, attempt: Attempt, nowMs: number): void {
   const { promises, value } = attempt
   if (memberOf(value, state.self.node)?.standing === 'fenced')
@@ -192,7 +185,7 @@ function advancePrepare(state: State, out: Outbox, now: Membership, attempt: Att
   const isAnswered = voterNodes(now, value).every((node) => !isHeard(state, node, nowMs) || promises.has(keyOf(now, node)))
   if (!isAnswered && nowMs - attempt.startedAtMs < promiseWaitMs(state)) return
   if (mayBeOutnumbered(state, now, attempt, nowMs)) return askAgain(state, out, now, attempt, nowMs)
-  if (mustWaitForOthers(state, now, attempt, nowMs)) return
+  if (mustWaitForOthers(state, now, attempt, nowMs) || mayHaveBeenCutOff(state, now, attempt, nowMs)) return
   // A rolled-back register is detected by the versions that the other voters of this majority remember.
   if (now.members.some((member) => promises.has(nodeVoter(member.node, member.incarnation)) && !hasStatedVersion(state, member))) return
   readWitness(state, out, now, attempt, nowMs)
@@ -377,6 +370,9 @@ function swap(state: State, out: Outbox, now: Membership, attempt: Attempt, regi
   const never = fencedVoters(attempt.value)
   const has = (voter: VoterKey): boolean => voter === witness || (attempt.promises.has(voter) && !never.has(voter))
   if (!isDecidedBy(now, attempt.value, has)) return end(state, out, attempt, 'no majority for the value that the witness has', nowMs)
+  const life = lateSignOfLife(state, now, attempt, nowMs)
+  if (life !== undefined) return end(state, out, attempt, `veto: ${life}`, nowMs)
+  if (mayHaveBeenCutOff(state, now, attempt, nowMs)) return end(state, out, attempt, 'this node may have been cut off itself', nowMs)
   attempt.phase = 'witness-swap'
   attempt.phaseAtMs = nowMs
   attempt.witnessRequestId = requestId(state, nowMs)

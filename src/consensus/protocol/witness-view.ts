@@ -1,5 +1,6 @@
 /** The witness as a voter: its acks, updates of its register, and the detection of a rollback (docs/protocol/choosing.md, "The witness"). Pure. */
 import { hasStatedVersion, isHeard, isMember, rankOf } from './contact.ts'
+import { isWitnessMissed } from './cut-off.ts'
 import { isSuccessor } from './forced.ts'
 import type { NodeId } from './ids.ts'
 import { declareConflict, learn } from './learning.ts'
@@ -36,6 +37,8 @@ export function onWitness(state: State, out: Outbox, answer: WitnessAnswer, nowM
     witness.currentSinceMs = Infinity
     if (answer.isEmpty) createRegister(state, out, nowMs)
   } else {
+    if (isWitnessMissed(state, nowMs)) witness.backAtMs = nowMs
+    witness.heardAtMs = nowMs
     witness.failure = undefined
     witness.answeredAtMs = Math.max(witness.answeredAtMs, request.sentAtMs)
   }
