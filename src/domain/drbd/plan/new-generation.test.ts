@@ -50,7 +50,7 @@ test('it stays due beside a new writer until that has written', () => {
 })
 
 test('it is due if the writer is demoted before the fenced replica is disconnected', () => {
-  expect(after(undefined, STOPPED, { ...HAD_WRITER, ends: { b1: {} } })?.isDue).toBe(true)
+  expect(after(undefined, STOPPED, { ...HAD_WRITER, ends: { b1: {} }, fenced: new Set(['b1', 'a2']) })?.isDue).toBe(true)
 })
 
 test('a second survivor waits until the first has taken over from every lost peer, and no longer relies on it once it is lost', () => {
@@ -62,6 +62,9 @@ test('a second survivor waits until the first has taken over from every lost pee
   expect([beside(undefined, {}, ['b1'])?.isDue, takenOver, beside(takenOver, AWAY, ['a2', 'b1'])?.isDue]).toEqual([true, undefined, true])
 })
 
-test('none is due for a volume that had no writer', () => {
-  expect(after(undefined, STOPPED, { ...HAD_WRITER, memory: new Map() })).toBeUndefined()
+test('none is due if the volume had no writer, or one that has stopped', () => {
+  expect([after(undefined, LOST, { ...HAD_WRITER, memory: new Map() }), after(undefined, STOPPED, HAD_WRITER)]).toEqual([
+    undefined,
+    undefined,
+  ])
 })

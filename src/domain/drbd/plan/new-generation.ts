@@ -10,7 +10,7 @@
  */
 import type { StorageEntry } from '../../../consensus/wire/storage-report.ts'
 import type { NextStep } from '../commands.ts'
-import { type Connection, hasDisk, isConnectedUpToDate, isDisklessPeer, markedKib, type Resource } from '../model.ts'
+import { type Connection, hasDisk, isConnectedTo, isConnectedUpToDate, isDisklessPeer, markedKib, type Resource } from '../model.ts'
 import { CUT_SPREAD_MS, MAX_GENERATION_WAIT_MS, MAX_HOLD_MS } from '../times.ts'
 import { optionsOf } from '../volume/freeze-mode.ts'
 import { lostAtMsOf, type ReplicaMemory } from '../volume/memory.ts'
@@ -69,9 +69,10 @@ export function nextNewGeneration(
     const isBack = writers.some((one) => one?.primaryInEpoch !== undefined && one.lostAtMs !== undefined)
     return before?.isDue === true && isUnwritten && !isBack ? { exposedAtMs: undefined, isDue: true } : undefined
   }
-  const hadWriter = before !== undefined || [...memory.values()].some(({ primaryInEpoch }) => primaryInEpoch !== undefined)
+  const isGone = (peer: string): boolean => fenced.has(peer) || !isConnectedTo(resource, peer)
+  const hasLostWriter = before !== undefined || [...memory].some(([peer, one]) => one.primaryInEpoch !== undefined && isGone(peer))
   const isExposed = replicas.some((one) => isAway(one) && fenced.has(one.peer) && suspects.has(one.peer))
-  if (!isExposed && !(hadWriter && isUnwritten)) return undefined
+  if (!isExposed && !(hasLostWriter && isUnwritten)) return undefined
   const isNew = before === undefined || (isExposed && before.exposedAtMs === undefined)
   return { exposedAtMs: isExposed ? (before?.exposedAtMs ?? nowMs) : undefined, isDue: isNew || before.isDue }
 }

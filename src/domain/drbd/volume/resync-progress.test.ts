@@ -37,8 +37,8 @@ test.each([
 })
 
 test.each([
-  ['writes in flight lower the counter for a moment', [100, 92, 100], 4, 0],
-  ['the counter passes its highest value', [100, 92, 104], 4, 20_000],
+  ['writes in flight lower the counter for a moment', [92, 100, 92], 4, 0],
+  ['it has copied over 1 MiB', [100, 700, 1_300], 4, 20_000],
   ['DRBD throttles it for a VM that clears many marks', [100, 100, 100, 100], 32_768, 20_000],
 ])('the last progress of a resync is found if %s', (_, counters, stepKib, movedAtMs) => {
   const last = counters.reduce((before, copiedKib, index) => {

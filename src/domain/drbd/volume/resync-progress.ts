@@ -18,9 +18,12 @@ const SAMPLE_EVERY_MS = 10_000
 /** DRBD copies nothing while a VM clears marks faster than `c-min-rate`. At its default, that is twice this amount in `IDLE_RESYNC_MS`. */
 const THROTTLED_KIB = 64 * 1_024
 
+/** Writes that are received and not yet written lower `copiedKib` for a moment. */
+const IN_FLIGHT_KIB = 1_024
+
 /** A VM's writes to marked blocks clear those marks too. */
 const hasMoved = ({ moved }: ResyncProgress, leftKib: number, copiedKib = Infinity): boolean =>
-  copiedKib > (moved.copiedKib ?? 0) || moved.leftKib - leftKib >= THROTTLED_KIB
+  copiedKib > (moved.copiedKib ?? 0) + IN_FLIGHT_KIB || moved.leftKib - leftKib >= THROTTLED_KIB
 
 /** Returns `before` itself between two samples. */
 export function nextProgress(before: ResyncProgress | undefined, resource: Resource, nowMs: number): ResyncProgress | undefined {

@@ -147,7 +147,7 @@ test('a resync is no progress while its target does not reach the writer', () =>
 
 test.each([
   ['copies nothing is reconnected, and then raises an alarm', 0, true],
-  ['copies a little is left alone', 4, false],
+  ['copies a little is left alone', 32, false],
 ])('a resync whose marks a VM clears, and that %s', (_, copiedPerSample, isStalled) => {
   let [stalls, progress, losses]: [Stalls, ReturnType<typeof nextProgress>, number] = [new Map(), undefined, 0]
   for (let sample = 0; sample <= 130; sample++) {
