@@ -92,8 +92,8 @@ export async function restartVm(site: Site, volume: Volume): Promise<void> {
   await sleep(stretched(RESTART_MS), undefined, { signal })
 }
 
-/** Follows "A refused connection" and "No current replica is left" in docs/drbd-repairs.md. */
-export async function reconnect(site: Site, volume: Volume, isWriting: boolean): Promise<void> {
+/** Follows "A refused connection" and "No current replica is left" in docs/drbd-repairs.md. @returns whether it has accepted a replica */
+export async function reconnect(site: Site, volume: Volume, isWriting: boolean): Promise<boolean> {
   const { guests, linstor, signal } = site
   const { name, replicas } = volume
   const onNode = async (node: NodeName, script: string) => guests.shell(node, script, signal).catch(() => undefined)
@@ -106,4 +106,5 @@ export async function reconnect(site: Site, volume: Volume, isWriting: boolean):
   }
   if (kept !== undefined) await onNode(kept, `drbdsetup primary --force ${name}; drbdsetup secondary ${name}`)
   for (const node of linstor.nodesOf(volume)) linstor.adjust(node, [volume])
+  return kept !== undefined
 }

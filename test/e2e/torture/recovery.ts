@@ -147,7 +147,10 @@ async function intervene(site: Site, { volume: name, kind }: Failure): Promise<v
     if (isWriting(site, volume) && !(await drbdProblems(site)).has(volume)) return undefined
   }
   if (!isWriting(site, volume)) await restartVm(site, volume)
-  return reconnect(site, volume, isWriting(site, volume))
+  if (!(await reconnect(site, volume, isWriting(site, volume)))) return undefined
+  await sleep(stretched(CHOICE_MS), undefined, { signal: site.signal })
+  // `use-replica` refuses an Outdated replica, so it can follow only now.
+  return (await doubtedVolumes(site)).get(name)?.length === volume.replicas.length ? settleDoubt(site, volume) : undefined
 }
 
 /** An alarm's advice comes first. A VM that writes after that needs no reconnect, which could make a stale replica UpToDate. */
