@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { agent, fencing, first, heartbeat, lifeOf } from '../../../test/support/protocol-states.ts'
 import { contactOf } from './contact.ts'
-import { isOutnumbered, lateSignOfLife, mayBeOutnumbered } from './cut-off.ts'
+import { isOutnumbered, isWitnessMissed, lateSignOfLife, mayBeOutnumbered } from './cut-off.ts'
 import type { Attempt } from './epoch.ts'
 import { nodeId } from './ids.ts'
 import { nodeVoter } from './membership.ts'
@@ -56,16 +56,33 @@ it.each([
 })
 
 it.each([
-  ['a1 has acked', { ackedAgoMs: 100 }, true],
+  ['both have acked', { acked: ['a1', 'a2'] }, true],
+  ['only a1 has acked', { acked: ['a1'] }, false],
   ['a1 is only heard', {}, false],
   ['a1 is only heard, and room b has the older data', { isRoomBehind: true }, true],
-  ['a1 has acked, but the value was adopted', { ackedAgoMs: 100, hasAdopted: true }, false],
-  ['a1 has acked, but the value was sent to the witness', { ackedAgoMs: 100, phase: 'witness-swap' }, false],
-])('decides whether b2 gives up its fence of room a if %s', (_, { ackedAgoMs = 3_100, isRoomBehind, ...change }, expected) => {
+  ['a1 is only heard, and b2 has no API server', { isApiReachable: false }, true],
+  ['both have acked, but the value was adopted', { acked: ['a1', 'a2'], hasAdopted: true }, false],
+  ['both have acked, but the value was sent to the witness', { acked: ['a1', 'a2'], phase: 'witness-swap' }, false],
+])(
+  'decides whether b2 gives up its fence of a1 and a2 if %s',
+  (_, { acked = [], isRoomBehind, isApiReachable = true, ...change }, expected) => {
+    const { state } = agent('b2')
+    Object.assign(state.process, { isRoomBehind, isApiReachable })
+    contactOf(state, nodeId('a1')).heardAtMs = NOW_MS
+    for (const { node, incarnation } of first.members)
+      state.epoch.grants.set(nodeVoter(node, incarnation), NOW_MS - (acked.includes(node) ? 100 : 3_100) + state.timings.permitMs)
+    const attempt = { value: fencing(first, 'a1', 'a2'), phase: 'prepare', hasAdopted: false, ...change } as Attempt
+    expect(lateSignOfLife(state, first, attempt, NOW_MS) !== undefined).toBe(expected)
+  },
+)
+
+it('does not take the gap between two ticks for an outage of the witness, however often it is read', () => {
   const { state } = agent('b2')
-  Object.assign(state.process, { isRoomBehind })
-  contactOf(state, nodeId('a1')).heardAtMs = NOW_MS
-  state.epoch.grants.set(nodeVoter(nodeId('a1'), lifeOf(nodeId('a1'))), NOW_MS - ackedAgoMs + state.timings.permitMs)
-  const attempt = { value: fencing(first, 'a1', 'a2'), phase: 'prepare', hasAdopted: false, ...change } as Attempt
-  expect(lateSignOfLife(state, first, attempt, NOW_MS) !== undefined).toBe(expected)
+  state.process.witness.heardAtMs = NOW_MS
+  const eager = { ...state, timings: { ...state.timings, witnessReadMs: 50 } }
+  expect([isWitnessMissed(eager, NOW_MS + 200), isWitnessMissed(state, NOW_MS + 2_100), isWitnessMissed(state, NOW_MS + 3_000)]).toEqual([
+    false,
+    false,
+    true,
+  ])
 })

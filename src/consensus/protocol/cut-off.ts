@@ -1,4 +1,5 @@
 /** Keeps an agent from taking its own lost connection for the silence of others (docs/protocol/choosing.md, "When the judge is cut off"). Pure. */
+import { hasExited } from './agentless.ts'
 import { contactOf, hearsOtherVoter, isHeard, lastLifeMs, signOfLife } from './contact.ts'
 import type { Attempt } from './epoch.ts'
 import { isForced } from './forced.ts'
@@ -97,18 +98,20 @@ function undecidedNodes(now: Membership, { phase, value, hasAdopted }: Attempt):
 }
 
 /**
- * An outage can end while its fence waits for the witness. An ack shows that the other side hears this one too, and so gives up its own
- * attempt if it has the older data. Without that, the room with the newest data could give up alone, and lose.
+ * An outage can end while its fence waits for the witness. A room that should lose a cut gives up at any sign of life. Another one waits
+ * for the acks of all its rivals, which show that they hear it, because it would lose if it gave up alone.
  */
 export function lateSignOfLife(state: State, now: Membership, attempt: Attempt, nowMs: number): string | undefined {
   const { epoch, process, timings } = state
+  const undecided = undecidedNodes(now, attempt)
   const hasAcked = ({ node, incarnation }: Member): boolean =>
     (epoch.grants.get(nodeVoter(node, incarnation)) ?? -Infinity) - timings.permitMs > nowMs - timings.detectMs
-  const undecided = undecidedNodes(now, attempt)
-  return now.members
-    .filter((member) => undecided.includes(member.node) && (process.isRoomBehind === true || hasAcked(member)))
-    .map(({ node }) => signOfLife(state, node, nowMs))
-    .find((life) => life !== undefined)
+  const rivals = now.members.filter(
+    ({ node, incarnation }) =>
+      undecided.includes(node) && votesOf(now).has(nodeVoter(node, incarnation)) && !hasExited(contactOf(state, node)),
+  )
+  const mayGiveUp = process.isRoomBehind === true || !process.isApiReachable || (rivals.length > 0 && rivals.every(hasAcked))
+  return mayGiveUp ? undecided.map((node) => signOfLife(state, node, nowMs)).find((life) => life !== undefined) : undefined
 }
 
 /** One heartbeat is due within the first, and its ack within the second. */
@@ -121,5 +124,6 @@ export function mayHaveBeenCutOff(state: State, now: Membership, attempt: Attemp
   return isJustBack && undecidedNodes(now, attempt).length > 0 && !hearsOtherVoter(state, attempt.value, nowMs)
 }
 
+/** The heartbeat allows for the ticks at which reads are sent. */
 export const isWitnessMissed = ({ process, timings }: State, nowMs: number): boolean =>
-  nowMs - process.witness.heardAtMs > MISSED_READS * timings.witnessReadMs
+  nowMs - process.witness.heardAtMs > MISSED_READS * timings.witnessReadMs + timings.heartbeatMs
