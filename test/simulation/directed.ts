@@ -376,6 +376,7 @@ export const directed: readonly DirectedMutation[] = [
         'lastLifeMs(contactOf(state, node))',
       ),
       edit('consensus/protocol/contact.ts#mayStillReturn', 'contact.returnGraceMs > 0', 'false'),
+      edit('consensus/protocol/cut-off.ts#undecidedNodes', 'hasAdopted ||', 'true ||'),
       edit('consensus/protocol/veto.ts#fenceVeto', 'nowMs - state.process.awakeSinceMs < detectMs', 'detectMs < 0'),
       edit('consensus/protocol/proposal.ts#proposeNext', '|| nowMs - state.process.awakeSinceMs < state.timings.heartbeatMs', ''),
     ],
