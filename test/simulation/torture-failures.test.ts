@@ -244,6 +244,19 @@ test('a VM gets no I/O error if DRBD thaws it again with only a replica that has
   expect(site.harm([]).violations).toEqual([])
 })
 
+test.each([1, 2, 3])('an idle VM resumes after a short cut from both replicas during their resync (seed %i)', async (seed) => {
+  const site = await siteOf({ seed, volumes: [{ home: 'a2', replicas: ['a1', 'b1'] }] })
+  replaceDisk(site, 'b1', HOUR_MS)
+  await site.wait(10_000)
+  for (const to of ['a1', 'b1']) site.apply({ kind: 'cut', from: 'a2', to, isOneWay: false, path: 1 })
+  await site.wait(2_250)
+  // The model's VMs are never idle. On DRBD, the start of a resync leaves a generation due until the next write.
+  Object.assign(meshSideOn(site.world.volumes[0], A2), { newGeneration: 'due' })
+  site.apply({ kind: 'heal' })
+  await site.wait(10_000)
+  expect([meshSideOn(site.world.volumes[0], A2)?.newGeneration === 'lost', site.writers]).toEqual([false, ['a2']])
+})
+
 test('replicas differ in a write that was never acknowledged after a blackout during a cut', async () => {
   const site = await siteOf()
   await cutStorage(site, 'a', 'b', 3_000)

@@ -32,6 +32,16 @@ test.each(['UpToDate', 'Consistent'] as const)('a replica that is %s keeps the o
   expect(planHold(cutOff({}, { a1: { ...AWAY, connectionState: 'StandAlone' } }), held, facts)).toBeUndefined()
 })
 
+test.each([
+  ['has not read the loss yet', 'UpToDate', { memory: remembered(['a2'], { primaryInEpoch: 3, lostAtMs: undefined }) }, ['a2']],
+  ['is UpToDate again', 'UpToDate', {}, []],
+  ['stays Consistent', 'Consistent', {}, ['a2']],
+  ['has been Consistent for too long', 'Consistent', { nowMs: 1_000 + MAX_WRITER_WAIT_MS }, []],
+] as const)('a resync source that %s decides whether to keep the writer out', (_, disk, change, held) => {
+  const resource = cutOff({ disk }, { a1: { peerDiskState: 'Inconsistent', replicationState: 'SyncSource' } })
+  expect([...heldPeers({ ...facts, resource, ...change })]).toEqual(held)
+})
+
 describe('a suspect replica', () => {
   const MARKED = { ...AWAY, outOfSyncKib: 8 }
   const THREE = cutOff({}, { a1: MARKED, b2: {} })

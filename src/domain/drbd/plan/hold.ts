@@ -7,6 +7,7 @@
  *   one beside another      that replica          the writer has reached only that one, and DRBD outdates this one if it is lost again
  *   one beside the writer   one without an agent  as in the first row, which that replica's agent would enforce
  *   a suspect with marks    a diskless writer     newer DRBD copies those blocks to the other replica, unless only that one has the writer
+ *   a resync source         a diskless writer     it is Consistent, so the writer can start a generation that no replica has
  *   one with unsaved marks  a diskless writer     a power loss erases the marks of its last writes; one disconnect saves them
  *   an incomplete replica   a diskless writer     the writer starts a data generation that no complete replica has, and refuses all of them
  *   one without a source    a running writer      DRBD calls its half-finished copy UpToDate
@@ -25,8 +26,10 @@ import {
   hasThirdReplica,
   isComplete,
   isConnectedUpToDate,
+  isConsistent,
   isDiskless,
   isDisklessPeer,
+  isIncompletePeer,
   isKnownBehind,
   isResyncSource,
   isWriterWithoutDisk,
@@ -202,6 +205,16 @@ function mayOverwrite({ isSuspect, version, reportOf }: HoldFacts, replicas: rea
   return isSuspect === true && hasNewHandshake(version) && isAlone && replicas.some(isAtRisk)
 }
 
+/**
+ * A source can stay Consistent until its agent has disconnected the target (consistent-source.ts). Nothing shows that before a reading has
+ * the loss.
+ */
+function isUndecidedSource(facts: HoldFacts, { peer: writer }: Connection): boolean {
+  const { resource, memory, nowMs } = facts
+  const mayBeConsistent = isConsistent(resource) || memory?.get(writer)?.lostAtMs === undefined
+  return resource.connections.some(isIncompletePeer) && mayBeConsistent && nowMs - heldSinceMs(facts, writer) < MAX_WRITER_WAIT_MS
+}
+
 /** Either agent may be down. */
 const hasRegained = (facts: HoldFacts, replica: string, writer: string): boolean =>
   reportsConnection(facts, writer, replica, writer) || reportsConnection(facts, writer, writer, replica)
@@ -227,7 +240,7 @@ export function heldPeers(facts: HoldFacts): ReadonlySet<string> {
     const unsaved = facts.hasUnsavedMarks === true ? diskless.filter(({ connectionState }) => connectionState !== 'StandAlone') : []
     return new Set([
       ...back,
-      ...namesOf(unsaved),
+      ...namesOf([...unsaved, ...diskless.filter((one) => isUndecidedSource(facts, one))]),
       ...namesOf(replicas.filter((one) => one.connectionState !== 'Connected' || mayLeave(one))),
     ])
   }

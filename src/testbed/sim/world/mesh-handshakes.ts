@@ -29,6 +29,7 @@ export function meet(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): 
   const atB = endTo(b, a.node)
   if (atA?.connection !== 'Connecting' || atB?.connection !== 'Connecting' || !events.passes(a.node, b.node)) return
   if (atA.isBlocked || atB.isBlocked || !events.isConnectDue() || isDeclined(mesh, a, b) || isDeclined(mesh, b, a)) return
+  for (const side of [a, b]) if (isConsistentSource(side === a ? b : a)) beginGeneration(mesh, side)
   if (allowsTwoPrimaries(mesh, a) !== allowsTwoPrimaries(mesh, b) || refuses(mesh, a, b) || refuses(mesh, b, a)) {
     for (const end of [atA, atB]) end.connection = 'StandAlone'
     mesh.changes += 1
@@ -163,6 +164,9 @@ const isDeclined = (mesh: Mesh, side: MeshSide, peer: MeshSide): boolean =>
   linkedPeers(mesh, side).some(({ isPrimary, disk }) => isPrimary && disk !== 'Diskless')
 
 const isIncomplete = ({ disk }: MeshSide): boolean => disk === 'Inconsistent' || disk === 'Diskless'
+
+/** Seen on DRBD 9.3.3: `Aborting Connect, can not thaw IO with an only Consistent peer`. */
+const isConsistentSource = ({ ends }: MeshSide): boolean => ends.some(({ owesReconciliation }) => owesReconciliation === 'as a source')
 
 /** Seen on DRBD 9.3.3: `Current UUID of peer does not match my exposed UUID`. */
 function refuses(mesh: Mesh, writer: MeshSide, replica: MeshSide): boolean {
