@@ -58,17 +58,17 @@ it.each([
 it.each([
   ['both have acked', { acked: ['a1', 'a2'] }, true],
   ['only a1 has acked', { acked: ['a1'] }, false],
-  ['a1 is only heard', {}, false],
-  ['a1 is only heard, and room b has the older data', { isRoomBehind: true }, true],
-  ['a1 is only heard, and b2 has no API server', { isApiReachable: false }, true],
+  ['they are only heard', {}, false],
+  ['they are only heard, and room b has the older data', { isRoomBehind: true }, true],
+  ['both have acked, but b2 has not acked them', { acked: ['a1', 'a2'], ackedAtMs: 0 }, false],
   ['both have acked, but the value was adopted', { acked: ['a1', 'a2'], hasAdopted: true }, false],
   ['both have acked, but the value was sent to the witness', { acked: ['a1', 'a2'], phase: 'witness-swap' }, false],
 ])(
   'decides whether b2 gives up its fence of a1 and a2 if %s',
-  (_, { acked = [], isRoomBehind, isApiReachable = true, ...change }, expected) => {
+  (_, { acked = [], isRoomBehind, ackedAtMs = NOW_MS, ...change }, expected) => {
     const { state } = agent('b2')
-    Object.assign(state.process, { isRoomBehind, isApiReachable })
-    contactOf(state, nodeId('a1')).heardAtMs = NOW_MS
+    Object.assign(state.process, { isRoomBehind })
+    for (const node of ['a1', 'a2']) Object.assign(contactOf(state, nodeId(node)), { heardAtMs: NOW_MS, ackedAtMs })
     for (const { node, incarnation } of first.members)
       state.epoch.grants.set(nodeVoter(node, incarnation), NOW_MS - (acked.includes(node) ? 100 : 3_100) + state.timings.permitMs)
     const attempt = { value: fencing(first, 'a1', 'a2'), phase: 'prepare', hasAdopted: false, ...change } as Attempt

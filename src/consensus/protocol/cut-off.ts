@@ -98,19 +98,21 @@ function undecidedNodes(now: Membership, { phase, value, hasAdopted }: Attempt):
 }
 
 /**
- * An outage can end while its fence waits for the witness. A room that should lose a cut gives up at any sign of life. Another one waits
- * for the acks of all its rivals, which show that they hear it, because it would lose if it gave up alone.
+ * An outage can end while its fence waits for the witness. A room with older data gives up at any sign of life. Another one waits until it
+ * has exchanged acks with all its rivals, because it would lose if it gave up alone.
  */
 export function lateSignOfLife(state: State, now: Membership, attempt: Attempt, nowMs: number): string | undefined {
   const { epoch, process, timings } = state
   const undecided = undecidedNodes(now, attempt)
-  const hasAcked = ({ node, incarnation }: Member): boolean =>
-    (epoch.grants.get(nodeVoter(node, incarnation)) ?? -Infinity) - timings.permitMs > nowMs - timings.detectMs
+  const isBack = ({ node, incarnation }: Member): boolean => {
+    const grantedAtMs = (epoch.grants.get(nodeVoter(node, incarnation)) ?? -Infinity) - timings.permitMs
+    return nowMs - Math.min(grantedAtMs, contactOf(state, node).ackedAtMs) < timings.detectMs
+  }
   const rivals = now.members.filter(
     ({ node, incarnation }) =>
       undecided.includes(node) && votesOf(now).has(nodeVoter(node, incarnation)) && !hasExited(contactOf(state, node)),
   )
-  const mayGiveUp = process.isRoomBehind === true || !process.isApiReachable || (rivals.length > 0 && rivals.every(hasAcked))
+  const mayGiveUp = process.isRoomBehind === true || (rivals.length > 0 && rivals.every(isBack))
   return mayGiveUp ? undecided.map((node) => signOfLife(state, node, nowMs)).find((life) => life !== undefined) : undefined
 }
 

@@ -71,7 +71,9 @@ export function proposeNext(state: State, out: Outbox, nowMs: number): void {
 /** The backoff and the wait of one outage must not count for the next, or they would decide which room wins it. */
 function forgetEndedOutage(state: State, now: Membership, nowMs: number): void {
   const { epoch, process, timings } = state
-  if (!process.proposalKey.startsWith('fence:') || fenceProposal(state, now, suspects(state, now, nowMs), nowMs)) return
+  if (!process.proposalKey.startsWith('fence:')) return
+  const isAllHeard = now.members.every(({ node, standing }) => standing === 'fenced' || isHeard(state, node, nowMs))
+  if (!isAllHeard || fenceProposal(state, now, suspects(state, now, nowMs), nowMs)) return
   process.proposalKey = ''
   epoch.failedAttempts = 0
   process.nextAttemptAtMs = Math.min(process.nextAttemptAtMs, nowMs + timeoutFactor(state) * timings.attemptMs)
