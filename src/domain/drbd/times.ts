@@ -90,6 +90,8 @@ export const DETACH_MS = 60_000
 export const SUSPICION_SETTLE_MS = 3_000
 /** How long a resync source may be Consistent after the loss of its Primary. More than DRBD needs to notice that the target is lost too. */
 export const MAX_CONSISTENT_SOURCE_MS = 2_000
+/** The same once the writer's agent has reported again. Well below `CUT_SPREAD_MS`, after which that agent suspects the target. */
+export const AWAITED_SOURCE_MS = 500
 /** A write that DRBD has held for this long hangs. More than `drbd.readEveryMs`; with one more reading, less than `SUSPICION_SETTLE_MS`. */
 export const HANGING_AFTER_MS = 1_500
 /** No second copy follows within this time. At least `REPORT_AGE_MS`, because an old report still asks for it; a second fault waits this long. */

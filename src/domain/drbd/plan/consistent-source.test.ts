@@ -12,18 +12,25 @@ interface Case {
   readonly connectedAtMs?: number
   readonly writer?: Partial<PeerMemory>
   readonly nowMs?: number
+  readonly reportedAtMs?: number
 }
 
 const TARGET: End = { peerDiskState: 'Inconsistent', replicationState: 'SyncSource' }
 const RECONCILED: End = { ...TARGET, signals: { resyncedTo: 3 } }
 
-function commandFor({ disk = 'Consistent', a1 = TARGET, connectedAtMs = 0, writer, nowMs = 1_000 + MAX_CONSISTENT_SOURCE_MS }: Case) {
+function commandFor({ disk = 'Consistent', a1 = TARGET, connectedAtMs = 0, writer, ...times }: Case) {
+  const { nowMs = 1_000 + MAX_CONSISTENT_SOURCE_MS, reportedAtMs = 900 } = times
   const memory = new Map([
     ...remembered(['a1'], { lostAtMs: undefined, connectedAtMs }),
     ...remembered(['a2'], { lostAtMs: 1_000, primaryInEpoch: 3, ...writer }),
     ...remembered(['b2'], { lostAtMs: -Infinity }),
   ])
-  return planConsistentSource(volumeWith({ a1, a2: { ...WRITER, ...AWAY } }, { disk, signals: { disturbed: 2 } }), memory, nowMs)?.command
+  return planConsistentSource(
+    volumeWith({ a1, a2: { ...WRITER, ...AWAY } }, { disk, signals: { disturbed: 2 } }),
+    memory,
+    nowMs,
+    () => reportedAtMs,
+  )?.command
 }
 
 test.each<[string, Case]>([
@@ -34,6 +41,8 @@ test.each<[string, Case]>([
     { connectedAtMs: -Infinity, writer: { lostAtMs: -Infinity, primaryInEpoch: undefined } },
   ],
   ['a resync that began after the loss lasts', { a1: RECONCILED, nowMs: 1_000 + STALLED_AFTER_MS }],
+  ['the writer has waited for half a second', { reportedAtMs: 1_100, nowMs: 1_500 }],
+  ['the writer has waited for two seconds for a new resync', { a1: RECONCILED, reportedAtMs: 1_100 }],
 ])('a Consistent source disconnects the target if %s', (_, given) => {
   expect(commandFor(given)).toMatchObject({ kind: 'disconnect-force', peer: 'a1' })
 })
@@ -41,6 +50,7 @@ test.each<[string, Case]>([
 test.each<[string, Case]>([
   ['DRBD has decided', { disk: 'UpToDate' }],
   ['its resync began after the loss', { a1: RECONCILED }],
+  ['the writer waits, but that resync has just begun', { a1: RECONCILED, reportedAtMs: 1_100, nowMs: 1_500 }],
   ['the target may be lost too', { nowMs: 999 + MAX_CONSISTENT_SOURCE_MS }],
   ['the target has connected since the loss', { connectedAtMs: 1_001 }],
   ['the other replica is complete', { a1: {} }],

@@ -4,7 +4,7 @@
  */
 import type { NextStep } from '../commands.ts'
 import { type Connection, hasDisk, isConsistent, type Resource } from '../model.ts'
-import { MAX_CONSISTENT_SOURCE_MS, STALLED_AFTER_MS } from '../times.ts'
+import { AWAITED_SOURCE_MS, MAX_CONSISTENT_SOURCE_MS, STALLED_AFTER_MS } from '../times.ts'
 import type { ReplicaMemory } from '../volume/memory.ts'
 
 /**
@@ -15,6 +15,7 @@ export function planConsistentSource(
   resource: Resource,
   memory: ReplicaMemory | undefined,
   nowMs: number,
+  reportedAtMs: (peer: string) => number,
 ): Extract<NextStep, { kind: 'run' }> | undefined {
   if (resource.role !== 'Secondary' || !isConsistent(resource)) return undefined
   // A peer may have begun to write while this agent was down.
@@ -23,13 +24,16 @@ export function planConsistentSource(
   )
   if (losses.length === 0) return undefined
   const lostAtMs = Math.max(...losses)
+  // A writer that is alive waits for this (hold.ts).
+  const isAwaited = [...(memory ?? [])].some(([peer, one]) => one.primaryInEpoch !== undefined && reportedAtMs(peer) > lostAtMs)
+  const [olderMs, newerMs] = isAwaited ? [AWAITED_SOURCE_MS, MAX_CONSISTENT_SOURCE_MS] : [MAX_CONSISTENT_SOURCE_MS, STALLED_AFTER_MS]
   // DRBD's own copy of the lost writer's last writes is short, and should end undisturbed.
   const hasJustBegun = ({ signals }: Connection): boolean => (signals?.resyncedTo ?? 0) > (resource.signals?.disturbed ?? Infinity)
   const isOlderTarget = (one: Connection): boolean =>
     one.connectionState === 'Connected' &&
     hasDisk(one, 'Inconsistent') &&
     (memory?.get(one.peer)?.connectedAtMs ?? -Infinity) <= lostAtMs &&
-    nowMs - lostAtMs >= (hasJustBegun(one) ? STALLED_AFTER_MS : MAX_CONSISTENT_SOURCE_MS)
+    nowMs - lostAtMs >= (hasJustBegun(one) ? newerMs : olderMs)
   const target = resource.connections.find(isOlderTarget)
   if (target === undefined) return undefined
   const { peer, peerNodeId } = target

@@ -36,7 +36,8 @@ test.each([
   ['has not read the loss yet', 'UpToDate', { memory: remembered(['a2'], { primaryInEpoch: 3, lostAtMs: undefined }) }, ['a2']],
   ['is UpToDate again', 'UpToDate', {}, []],
   ['stays Consistent', 'Consistent', {}, ['a2']],
-  ['has been Consistent for too long', 'Consistent', { nowMs: 1_000 + MAX_WRITER_WAIT_MS }, []],
+  ['is about to disconnect a new target', 'Consistent', { nowMs: 11_500 }, ['a2']],
+  ['has been Consistent for too long', 'Consistent', { nowMs: 13_000 }, []],
 ] as const)('a resync source that %s decides whether to keep the writer out', (_, disk, change, held) => {
   const resource = cutOff({ disk }, { a1: { peerDiskState: 'Inconsistent', replicationState: 'SyncSource' } })
   expect([...heldPeers({ ...facts, resource, ...change })]).toEqual(held)

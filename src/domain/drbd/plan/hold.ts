@@ -36,7 +36,15 @@ import {
   markedKib,
   type Resource,
 } from '../model.ts'
-import { CUT_SPREAD_MS, HOLD_SETTLE_MS, MAX_HOLD_MS, MAX_WRITER_WAIT_MS, REPORT_AGE_MS, SILENT_BEFORE_LOSS_MS } from '../times.ts'
+import {
+  CUT_SPREAD_MS,
+  HOLD_SETTLE_MS,
+  MAX_HOLD_MS,
+  MAX_WRITER_WAIT_MS,
+  REPORT_AGE_MS,
+  SILENT_BEFORE_LOSS_MS,
+  STALLED_AFTER_MS,
+} from '../times.ts'
 import { isFreezing } from '../volume/freeze-mode.ts'
 import { isConfirmed, lostAtMsOf, type ReplicaMemory } from '../volume/memory.ts'
 import { isWriting } from '../volume/old-generation.ts'
@@ -212,7 +220,9 @@ function mayOverwrite({ isSuspect, version, reportOf }: HoldFacts, replicas: rea
 function isUndecidedSource(facts: HoldFacts, { peer: writer }: Connection): boolean {
   const { resource, memory, nowMs } = facts
   const mayBeConsistent = isConsistent(resource) || memory?.get(writer)?.lostAtMs === undefined
-  return resource.connections.some(isIncompletePeer) && mayBeConsistent && nowMs - heldSinceMs(facts, writer) < MAX_WRITER_WAIT_MS
+  // The longest wait for that disconnect, and its command.
+  const isInTime = nowMs - heldSinceMs(facts, writer) < STALLED_AFTER_MS + HOLD_SETTLE_MS
+  return resource.connections.some(isIncompletePeer) && mayBeConsistent && isInTime
 }
 
 /** Either agent may be down. */

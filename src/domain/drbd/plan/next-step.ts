@@ -66,13 +66,14 @@ export function nextStep(facts: PlanFacts, snapshot: KnownDrbd, resource: Resour
   // Only the cut of a fenced peer is more urgent.
   if (step.kind === 'run' && (!first || step.command.kind === 'disconnect-force')) return step
   const mayConnect = (connection: Connection): boolean => mayRetry(facts, membership, resource, connection)
+  const reportedAtMs = (peer: string): number => facts.reports.complete.get(peer as NodeId)?.receivedAtMs ?? -Infinity
   const generation = { resource, shown: view.shown, saved }
   const repair =
     first ??
     planHold(resource, holdOf(facts, membership, resource), { memory: saved.memory, hasFirewall, firstReadAtMs, nowMs }) ??
     (isFenced || saved.frozen?.isPaused === true || mayHaveLost(resource, snapshot) ? undefined : planResume(view)) ??
     // No VM waits for a fenced replica, so its resync may continue.
-    (isFenced ? undefined : planConsistentSource(resource, saved.memory, nowMs)) ??
+    (isFenced ? undefined : planConsistentSource(resource, saved.memory, nowMs, reportedAtMs)) ??
     planPromotedSource(resource, facts.promotedTargets) ??
     planReconnect(view, stalls, nowMs) ??
     (copies && planRetry(resource, refusals, mayConnect, nowMs)) ??
