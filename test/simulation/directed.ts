@@ -144,7 +144,7 @@ export const directed: readonly DirectedMutation[] = [
     edits: [edit('consensus/protocol/learning.ts#learn', 'state.epoch.slowAttempts > 0', 'false')],
     caughtBy: 'P6 it ends',
     schedule: (seed) => reordered(rememberedAs('ordinary 912001551'), seed),
-    firstSeed: 32,
+    firstSeed: 5,
   },
   {
     name: 'the witness’s last ack to a lost room is ignored',
