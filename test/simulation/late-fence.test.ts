@@ -22,14 +22,16 @@ test.each([3_300, 3_800, 4_250])('a node that was cut off for %i ms does not fen
 })
 
 /** Room a is preferred, but only room b has a complete replica. */
-async function whileRoomAResyncs(seed: number): Promise<Site> {
+async function whileRoomAResyncs(seed: number, exited: readonly string[] = []): Promise<Site> {
   const site = new Site({ seed, nodesOfRooms: [2, 2], volumes: [{ home: 'b1', replicas: ['a1', 'b1'] }] })
   await site.wait(10_000)
   site.apply({ kind: 'storage', target: 'a1', how: 'disk-fails' })
   await site.wait(3_000)
   site.apply({ kind: 'storage', target: 'a1', how: 'disk-replaced' })
   for (const side of site.world.volumes[0].sides) if (side.disk === 'Inconsistent') side.syncedAtMs = 3_600_000
-  await site.wait(15_000)
+  await site.wait(10_000)
+  for (const target of exited) site.apply({ kind: 'leave', target, backMs: 600_000 })
+  await site.wait(5_000)
   return site
 }
 
@@ -45,13 +47,17 @@ test('the room with the newest data wins a cut that briefly lets only the other 
   expect(fencedOn(site)).toEqual(['a1', 'a2'])
 })
 
-test.each([3, 4])('the room with the newest data wins a cut that follows five short ones (seed %i)', async (seed) => {
-  const site = await whileRoomAResyncs(seed)
-  for (const pauseMs of [20_000, 20_000, 20_000, 20_000, 700]) {
+test.each([
+  { seed: 3, pauseMs: 20_000, exited: [] },
+  { seed: 4, pauseMs: 20_000, exited: [] },
+  { seed: 3, pauseMs: 12_000, exited: ['a2'] },
+])('the room with the newest data wins a cut that follows five short ones: %j', async ({ seed, pauseMs, exited }) => {
+  const site = await whileRoomAResyncs(seed, exited)
+  for (const afterMs of [pauseMs, pauseMs, pauseMs, pauseMs, 700]) {
     cut(site, 'a', 'b')
     await pass(site, 5_000)
     site.apply({ kind: 'heal' })
-    await pass(site, pauseMs)
+    await pass(site, afterMs)
   }
   const before = fencedOn(site)
   cut(site, 'a', 'b')

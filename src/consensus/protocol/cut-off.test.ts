@@ -61,13 +61,15 @@ it.each([
   ['they are only heard', {}, false],
   ['they are only heard, and room b has the older data', { isRoomBehind: true }, true],
   ['both have acked, but b2 has not acked them', { acked: ['a1', 'a2'], ackedAtMs: 0 }, false],
+  ['both have acked, and b2 has no vote to ack with', { acked: ['a1', 'a2'], ackedAtMs: 0, isObserving: true }, true],
   ['both have acked, but the value was adopted', { acked: ['a1', 'a2'], hasAdopted: true }, false],
   ['both have acked, but the value was sent to the witness', { acked: ['a1', 'a2'], phase: 'witness-swap' }, false],
 ])(
   'decides whether b2 gives up its fence of a1 and a2 if %s',
-  (_, { acked = [], isRoomBehind, ackedAtMs = NOW_MS, ...change }, expected) => {
+  (_, { acked = [], isRoomBehind, isObserving, ackedAtMs = NOW_MS, ...change }, expected) => {
     const { state } = agent('b2')
     Object.assign(state.process, { isRoomBehind })
+    if (isObserving) Object.assign(state.epoch, { ownVoter: undefined })
     for (const node of ['a1', 'a2']) Object.assign(contactOf(state, nodeId(node)), { heardAtMs: NOW_MS, ackedAtMs })
     for (const { node, incarnation } of first.members)
       state.epoch.grants.set(nodeVoter(node, incarnation), NOW_MS - (acked.includes(node) ? 100 : 3_100) + state.timings.permitMs)

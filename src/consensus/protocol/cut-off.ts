@@ -106,7 +106,9 @@ export function lateSignOfLife(state: State, now: Membership, attempt: Attempt, 
   const undecided = undecidedNodes(now, attempt)
   const isBack = ({ node, incarnation }: Member): boolean => {
     const grantedAtMs = (epoch.grants.get(nodeVoter(node, incarnation)) ?? -Infinity) - timings.permitMs
-    return nowMs - Math.min(grantedAtMs, contactOf(state, node).ackedAtMs) < timings.detectMs
+    const { ackedAtMs, heardAtMs } = contactOf(state, node)
+    // Only voters ack.
+    return nowMs - Math.min(grantedAtMs, epoch.ownVoter === undefined ? heardAtMs : ackedAtMs) < timings.detectMs
   }
   const rivals = now.members.filter(
     ({ node, incarnation }) =>

@@ -71,9 +71,10 @@ export function proposeNext(state: State, out: Outbox, nowMs: number): void {
 /** The backoff and the wait of one outage must not count for the next, or they would decide which room wins it. */
 function forgetEndedOutage(state: State, now: Membership, nowMs: number): void {
   const { epoch, process, timings } = state
-  if (!process.proposalKey.startsWith('fence:')) return
-  const isAllHeard = now.members.every(({ node, standing }) => standing === 'fenced' || isHeard(state, node, nowMs))
-  if (!isAllHeard || fenceProposal(state, now, suspects(state, now, nowMs), nowMs)) return
+  // Not all of them, because one may have no agent.
+  const isBack = epoch.proposedNodes.some((node) => isHeard(state, node, nowMs))
+  if (!isBack || fenceProposal(state, now, suspects(state, now, nowMs), nowMs)) return
+  epoch.proposedNodes = []
   process.proposalKey = ''
   epoch.failedAttempts = 0
   process.nextAttemptAtMs = Math.min(process.nextAttemptAtMs, nowMs + timeoutFactor(state) * timings.attemptMs)
@@ -91,6 +92,7 @@ function noteWaiting(state: State, out: Outbox, now: Membership, silent: Suspect
 }
 
 function proposeOnce(state: State, out: Outbox, membership: Membership, proposal: Membership, nowMs: number): void {
+  if (proposal.cause.kind === 'fence') state.epoch.proposedNodes = proposal.cause.nodes
   if (!isTurn(state, membership, `${proposal.cause.kind}:${JSON.stringify(proposal.cause)}`, nowMs)) return
   // An agent does not propose a value that it would veto itself.
   const veto = vetoOf(state, membership, proposal, nowMs)

@@ -117,6 +117,7 @@ const writers: Readonly<Record<string, Readonly<Record<string, readonly string[]
     grantedUntilMs: ['permit', 'running'],
     carriedUntilMs: ['running'],
     attempt: ['proposer'],
+    proposedNodes: ['proposal'],
     failedAttempts: ['proposal', 'proposer'],
     slowAttempts: ['proposer'],
     rejected: ['learning'],
