@@ -17,6 +17,8 @@ async function afterFence(home: string, replicas: readonly string[]): Promise<Si
 
 const unsharedWrites = ({ world }: Site): number =>
   world.volumes.flatMap(({ sides }) => sides).filter(({ unsharedWrite }) => unsharedWrite !== undefined).length
+const unmarkedWrites = ({ world }: Site): number =>
+  world.volumes.flatMap(({ sides }) => sides).filter(({ unsharedWrite }) => unsharedWrite === 'unmarked').length
 
 test.each([
   ['a diskless writer', 'b2', ['a1', 'b1']],
@@ -54,11 +56,26 @@ test.each([
   const fenced = site.members.filter(({ standing }) => standing === 'fenced').map(({ node }) => node)
   site.apply({ kind: 'power-on', target: 'a1' })
   await site.wait(40_000)
-  const unmarked = site.world.volumes.flatMap(({ sides }) => sides).filter(({ unsharedWrite }) => unsharedWrite === 'unmarked')
-  expect([fenced, before, unmarked.length, site.suspects]).toEqual([['a1'], 4, 0, []])
+  expect([fenced, before, unmarkedWrites(site), site.suspects]).toEqual([['a1'], 4, 0, []])
   site.apply({ kind: 'heal' })
   await site.wait(60_000)
   expect(site.harm([])).toMatchObject({ violations: [], down: 0, copiedKib: 0 })
+})
+
+test('the writes that were in flight are resynced to two fenced replicas if their node shuts down before the thaw', async () => {
+  const volumes = Array.from({ length: 4 }, () => ({ home: 'a1', replicas: ['a2', 'b1', 'b2'] }))
+  const site = new Site({ seed: 3, nodesOfRooms: [3, 2], hasReconnectRaces: true, volumes })
+  await site.wait(10_000)
+  site.beginEvent()
+  for (const from of ['a', 'b']) site.apply({ kind: 'cut', from, to: 'api', isOneWay: false })
+  site.apply({ kind: 'cut', from: 'a', to: 'b', isOneWay: false })
+  await site.wait(3_500)
+  site.apply({ kind: 'shutdown', target: 'a1', backMs: 120_000 })
+  await site.wait(15_000)
+  const before = unsharedWrites(site)
+  site.apply({ kind: 'heal', between: ['a', 'b'] })
+  await site.wait(40_000)
+  expect([before > 0, unmarkedWrites(site), site.suspects, site.harm([]).copiedKib]).toEqual([true, 0, [], 0])
 })
 
 test('a fenced replica stays out while it is connected to a frozen writer', async () => {

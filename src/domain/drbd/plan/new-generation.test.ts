@@ -62,6 +62,11 @@ test('a second survivor waits until the first has taken over from every lost pee
   expect([beside(undefined, {}, ['b1'])?.isDue, takenOver, beside(takenOver, AWAY, ['a2', 'b1'])?.isDue]).toEqual([true, undefined, true])
 })
 
+test('it is due after a writer has stopped, if DRBD has marked writes that were not acknowledged', () => {
+  const marked = { ...HAD_WRITER, memory: new Map(), ends: { b1: { ...AWAY, outOfSyncKib: 8 } } }
+  expect([after(undefined, STOPPED, marked)?.isDue, after(undefined, STOPPED, { ...marked, written: ['b1'] })]).toEqual([true, undefined])
+})
+
 test('none is due if the volume had no writer, or one that has stopped', () => {
   expect([after(undefined, LOST, { ...HAD_WRITER, memory: new Map() }), after(undefined, STOPPED, HAD_WRITER)]).toEqual([
     undefined,

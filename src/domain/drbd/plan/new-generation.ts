@@ -62,17 +62,18 @@ export function nextNewGeneration(
   const hasTakenOver = (one: Connection): boolean =>
     isBeforeThis(facts, one) && lost.every(({ peer }) => reportOf(one.peer)?.some((end) => end.peer === peer && end.isUnlocked))
   if (replicas.length === 0 || connections.some(hasTakenOver)) return undefined
-  const isUnwritten = replicas.some(({ peer }) => written?.has(peer) !== true)
+  const unwritten = replicas.filter(({ peer }) => written?.has(peer) !== true)
   const writers = connections.filter(({ peerRole }) => peerRole === 'Primary').map(({ peer }) => memory.get(peer))
   if (writers.length > 0) {
     // A new writer starts one only with its first write. One that is back from a cut waits for the fenced replica instead.
     const isBack = writers.some((one) => one?.primaryInEpoch !== undefined && one.lostAtMs !== undefined)
-    return before?.isDue === true && isUnwritten && !isBack ? { exposedAtMs: undefined, isDue: true } : undefined
+    return before?.isDue === true && unwritten.length > 0 && !isBack ? { exposedAtMs: undefined, isDue: true } : undefined
   }
   const isGone = (peer: string): boolean => fenced.has(peer) || !isConnectedTo(resource, peer)
   const hasLostWriter = before !== undefined || [...memory].some(([peer, one]) => one.primaryInEpoch !== undefined && isGone(peer))
   const isExposed = replicas.some((one) => isAway(one) && fenced.has(one.peer) && suspects.has(one.peer))
-  if (!isExposed && !(hasLostWriter && isUnwritten)) return undefined
+  // Marks also show the writes of a writer that was demoted while they hung.
+  if (!isExposed && !unwritten.some((one) => hasLostWriter || markedKib(one) > 0)) return undefined
   const isNew = before === undefined || (isExposed && before.exposedAtMs === undefined)
   return { exposedAtMs: isExposed ? (before?.exposedAtMs ?? nowMs) : undefined, isDue: isNew || before.isDue }
 }
