@@ -268,6 +268,22 @@ test('replicas differ in a write that was never acknowledged after a blackout du
   expect(site.harm([])).toMatchObject({ violations: [], down: 0 })
 })
 
+test('replicas differ in such a write if the node of a VM with a local replica reboots during a cut', async () => {
+  const volumes = Array.from({ length: 6 }, () => ({ home: 'a1', replicas: ['a1', 'b2'] }))
+  const site = await siteOf({ nodesOfRooms: [3, 2], volumes })
+  site.apply({ kind: 'cut', from: 'a', to: 'b', isOneWay: false })
+  await site.wait(3_500)
+  site.apply({ kind: 'shutdown', target: 'a1', backMs: 10_000 })
+  await site.wait(30_000)
+  site.apply({ kind: 'heal' })
+  await site.wait(40_000)
+  for (const target of ['b', 'a1']) site.apply({ kind: 'unfence', target })
+  await site.wait(90_000)
+  const isDiffering = site.world.volumes.some(({ sides }) => sides.some(({ unsharedWrite }) => unsharedWrite === 'unmarked'))
+  expect([isDiffering, site.suspects]).toEqual([true, []])
+  expect(site.harm([])).toMatchObject({ violations: [], down: 0 })
+})
+
 /** The source loses a replica for a moment while the diskless target is cut off. */
 async function afterMissedGeneration(isAgentRestarted: boolean): Promise<Site> {
   const site = await siteOf({ volumes: [{ home: 'b2', replicas: ['a1', 'b1'] }] })
