@@ -7,9 +7,10 @@ const STOPPED = { ...WRITER, peerRole: 'Secondary' } as const
 const LOST = { ...WRITER, ...AWAY }
 const HAD_WRITER = { suspects: [], written: [], memory: new Map([['a2', { primaryInEpoch: 0, lostAtMs: 0 }]]) }
 
-function after(before, a2, { suspects = ['b1'], written = ['b1'], memory = new Map(), ends = { b1: AWAY }, ...more } = {}) {
+function after(before, a2, { suspects = ['b1'], written = ['b1'], hung = [], memory = new Map(), ends = { b1: AWAY }, ...more } = {}) {
   const facts = { self: 'a1', memory, fenced: new Set(['b1']), suspects: new Set(suspects), reportOf: () => undefined, ...more }
-  return nextNewGeneration(before, { ...facts, resource: volumeWith({ ...ends, a2 }) }, new Set(written), 1_000)
+  const missed = { awaitingResync: new Set(written), lackingUnshared: new Set(hung) }
+  return nextNewGeneration(before, { ...facts, resource: volumeWith({ ...ends, a2 }) }, missed, 1_000)
 }
 
 test('a generation is due when the writer stops while a fenced replica is suspect, although the writer has written', () => {
@@ -62,9 +63,9 @@ test('a second survivor waits until the first has taken over from every lost pee
   expect([beside(undefined, {}, ['b1'])?.isDue, takenOver, beside(takenOver, AWAY, ['a2', 'b1'])?.isDue]).toEqual([true, undefined, true])
 })
 
-test('it is due after a writer has stopped, if DRBD has marked writes that were not acknowledged', () => {
+test('it is due for writes that hung at a demotion, but not for other marks', () => {
   const marked = { ...HAD_WRITER, memory: new Map(), ends: { b1: { ...AWAY, outOfSyncKib: 8 } } }
-  expect([after(undefined, STOPPED, marked)?.isDue, after(undefined, STOPPED, { ...marked, written: ['b1'] })]).toEqual([true, undefined])
+  expect([after(undefined, STOPPED, { ...marked, hung: ['b1'] })?.isDue, after(undefined, STOPPED, marked)]).toEqual([true, undefined])
 })
 
 test('none is due if the volume had no writer, or one that has stopped', () => {

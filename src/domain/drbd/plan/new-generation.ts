@@ -12,6 +12,7 @@ import type { StorageEntry } from '../../../consensus/wire/storage-report.ts'
 import type { NextStep } from '../commands.ts'
 import { type Connection, hasDisk, isConnectedTo, isConnectedUpToDate, isDisklessPeer, markedKib, type Resource } from '../model.ts'
 import { CUT_SPREAD_MS, MAX_GENERATION_WAIT_MS, MAX_HOLD_MS } from '../times.ts'
+import type { Accusations } from '../volume/accusations.ts'
 import { optionsOf } from '../volume/freeze-mode.ts'
 import { lostAtMsOf, type ReplicaMemory } from '../volume/memory.ts'
 import type { PeerReport } from '../volume/suspicion.ts'
@@ -47,12 +48,13 @@ const isBeforeThis = ({ self, fenced }: Pick<GenerationFacts, 'self' | 'fenced'>
 
 /**
  * A generation is due once for each time without a writer, while a lost replica may differ from this one in the same generation.
- * @param written the replicas without which a writer has written. That starts a generation too, unless the replica is suspect
+ * A writer that has written without that replica has started one already, unless the replica is suspect. Other marks are no reason:
+ * after a verify, the lost replica may be the right one.
  */
 export function nextNewGeneration(
   before: NewGeneration | undefined,
   facts: Omit<GenerationFacts, 'statedFreezeMode'> & { readonly suspects: Peers },
-  written: Peers | undefined,
+  { awaitingResync: written, lackingUnshared }: Accusations,
   nowMs: number,
 ): NewGeneration | undefined {
   const { resource, memory, fenced, suspects, reportOf } = facts
@@ -72,8 +74,7 @@ export function nextNewGeneration(
   const isGone = (peer: string): boolean => fenced.has(peer) || !isConnectedTo(resource, peer)
   const hasLostWriter = before !== undefined || [...memory].some(([peer, one]) => one.primaryInEpoch !== undefined && isGone(peer))
   const isExposed = replicas.some((one) => isAway(one) && fenced.has(one.peer) && suspects.has(one.peer))
-  // Marks also show the writes of a writer that was demoted while they hung.
-  if (!isExposed && !unwritten.some((one) => hasLostWriter || markedKib(one) > 0)) return undefined
+  if (!isExposed && !unwritten.some(({ peer }) => hasLostWriter || lackingUnshared?.has(peer))) return undefined
   const isNew = before === undefined || (isExposed && before.exposedAtMs === undefined)
   return { exposedAtMs: isExposed ? (before?.exposedAtMs ?? nowMs) : undefined, isDue: isNew || before.isDue }
 }
