@@ -1,5 +1,6 @@
 /** An outage ends while a fence waits for the witness. The first case was seen in the torture test. */
 import { expect, test } from 'vitest'
+import { localMs } from '../../src/testbed/sim/node/process.ts'
 import { Site } from '../bench/site-life/site.ts'
 
 const fencedOn = ({ members }: Site): string[] => members.filter(({ standing }) => standing !== 'voting').map(({ node }) => node)
@@ -63,4 +64,18 @@ test.each([
   cut(site, 'a', 'b')
   await site.wait(20_000)
   expect([before, fencedOn(site)]).toEqual([[], ['a1', 'a2']])
+})
+
+test('the backoff of an outage ends when another agent fences the silent node', async () => {
+  const site = new Site({ seed: 6, nodesOfRooms: [3, 2], volumes: [{ home: 'a1', replicas: ['a1', 'b1'] }] })
+  const { world } = site
+  await site.wait(10_000)
+  // Room a still hears a3, and vetoes.
+  cut(site, 'a3', 'b')
+  await pass(site, 50_000)
+  site.apply({ kind: 'shutdown', target: 'a3', backMs: 600_000 })
+  for (let looks = 0; looks < 400 && fencedOn(site).length === 0; looks++) await pass(site, 50)
+  await pass(site, 200)
+  const waitsMs = world.nodes.flatMap((node) => (node.state ? [node.state.process.nextAttemptAtMs - localMs(world, node)] : []))
+  expect([fencedOn(site), Math.max(...waitsMs) < 3_000]).toEqual([['a3'], true])
 })

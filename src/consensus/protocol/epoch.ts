@@ -93,8 +93,6 @@ export interface EpochState {
   /** One entry for each node that is fenced in this epoch. */
   readonly fences: ReadonlyMap<NodeId, FenceView>
   attempt: Attempt | undefined
-  /** The nodes that this agent last meant to fence, until their outage ends. */
-  proposedNodes: readonly NodeId[]
   failedAttempts: number
   /** How many of them failed while a disk was slow. */
   slowAttempts: number
@@ -139,7 +137,6 @@ export function newEpoch({ nowMs, self, membership, isInstalled, hasAccepted, ..
     grants: new Map(),
     grantedUntilMs: undefined,
     attempt: undefined,
-    proposedNodes: [],
     failedAttempts: 0,
     slowAttempts: 0,
     rejected: undefined,

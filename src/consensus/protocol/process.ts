@@ -195,6 +195,8 @@ export interface ProcessState {
   nextAttemptAtMs: number
   proposalKey: string
   proposalSinceMs: number
+  /** The nodes that this agent last meant to fence, until their outage ends. */
+  proposedNodes: readonly NodeId[]
   lastVeto: string | undefined
   /** The highest round of a proposal that this voter has refused by a veto; 0: none. */
   vetoedRound: number
@@ -293,6 +295,7 @@ export function newProcess({ hasWitness, nowMs, bootedAtMs, isFreshBoot, isDiskE
     nextAttemptAtMs: nowMs,
     proposalKey: '',
     proposalSinceMs: nowMs,
+    proposedNodes: [],
     lastVeto: undefined,
     vetoedRound: 0,
     newerFormatSinceMs: Infinity,

@@ -72,9 +72,9 @@ export function proposeNext(state: State, out: Outbox, nowMs: number): void {
 function forgetEndedOutage(state: State, now: Membership, nowMs: number): void {
   const { epoch, process, timings } = state
   // Not all of them, because one may have no agent.
-  const isBack = epoch.proposedNodes.some((node) => isHeard(state, node, nowMs))
-  if (!isBack || fenceProposal(state, now, suspects(state, now, nowMs), nowMs)) return
-  epoch.proposedNodes = []
+  const hasEnded = process.proposedNodes.some((node) => isHeard(state, node, nowMs) || memberOf(now, node)?.standing === 'fenced')
+  if (!hasEnded || fenceProposal(state, now, suspects(state, now, nowMs), nowMs)) return
+  process.proposedNodes = []
   process.proposalKey = ''
   epoch.failedAttempts = 0
   process.nextAttemptAtMs = Math.min(process.nextAttemptAtMs, nowMs + timeoutFactor(state) * timings.attemptMs)
@@ -92,7 +92,7 @@ function noteWaiting(state: State, out: Outbox, now: Membership, silent: Suspect
 }
 
 function proposeOnce(state: State, out: Outbox, membership: Membership, proposal: Membership, nowMs: number): void {
-  if (proposal.cause.kind === 'fence') state.epoch.proposedNodes = proposal.cause.nodes
+  if (proposal.cause.kind === 'fence') state.process.proposedNodes = proposal.cause.nodes
   if (!isTurn(state, membership, `${proposal.cause.kind}:${JSON.stringify(proposal.cause)}`, nowMs)) return
   // An agent does not propose a value that it would veto itself.
   const veto = vetoOf(state, membership, proposal, nowMs)
