@@ -73,7 +73,8 @@ function forgetEndedOutage(state: State, now: Membership, nowMs: number): void {
   const { epoch, process, timings } = state
   // Not all of them, because one may have no agent.
   const hasEnded = process.proposedNodes.some((node) => isHeard(state, node, nowMs) || memberOf(now, node)?.standing === 'fenced')
-  if (!hasEnded || fenceProposal(state, now, suspects(state, now, nowMs), nowMs)) return
+  // A node that cannot finish an accepted value must keep waiting for those that can.
+  if (!hasEnded || halfChosenSinceMs(state) !== Infinity || fenceProposal(state, now, suspects(state, now, nowMs), nowMs)) return
   process.proposedNodes = []
   process.proposalKey = ''
   epoch.failedAttempts = 0
