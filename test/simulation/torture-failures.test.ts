@@ -257,6 +257,22 @@ test.each([1, 2, 3])('an idle VM resumes after a short cut from both replicas du
   expect(site.writers).toEqual(['a2'])
 })
 
+test('every replica becomes suspect if a frozen VM reaches an Outdated one just as it loses the complete ones', async () => {
+  const site = await siteOf({ seed: 2, fullCopyMs: 10_000, volumes: [{ home: 'b2', replicas: ['a1', 'a2', 'b1'] }] })
+  const [volume] = site.world.volumes as [Mesh]
+  await cutStorage(site, 'b1', 'b2', 0)
+  for (const kind of ['power-off', 'power-on'] as const) site.apply({ kind, target: 'b1' })
+  await site.waitUntil(() => meshSideOn(volume, B1)?.disk === 'Outdated', 30_000)
+  await cutStorage(site, 'a', 'b1', 2_250)
+  site.apply({ kind: 'cut', from: 'a', to: 'b', isOneWay: false })
+  await site.waitUntil(() => meshSideOn(volume, B2)?.ends.every(({ connection }) => connection !== 'Connected') === true, 5_000)
+  site.apply({ kind: 'heal', between: ['b1', 'b2'] })
+  await site.wait(750)
+  site.apply({ kind: 'heal' })
+  await site.wait(300_000)
+  expect(site.suspects).toEqual(['vm0 on a1', 'vm0 on a2', 'vm0 on b1'])
+})
+
 test('replicas differ in a write that was never acknowledged after a blackout during a cut', async () => {
   const site = await siteOf()
   await cutStorage(site, 'a', 'b', 3_000)

@@ -26,7 +26,7 @@ import {
   signal,
   stateOf,
 } from './mesh.ts'
-import { contains, type Write } from './writes.ts'
+import { contains, startGeneration, type Write } from './writes.ts'
 
 const MARKED_COPY_MS = 100
 
@@ -112,7 +112,7 @@ export function runMeshCommand(mesh: Mesh, side: MeshSide, command: DrbdCommand,
       return true
     case 'new-generation':
       if (!mayOpenMesh(mesh, side.node)) return false
-      startGeneration(mesh, side)
+      startGeneration(mirrorsOf(mesh, side), side)
       side.isSuspended = false
       return true
     case 'release':
@@ -126,17 +126,6 @@ export function runMeshCommand(mesh: Mesh, side: MeshSide, command: DrbdCommand,
 
 const mirrorsOf = (mesh: Mesh, side: MeshSide): readonly MeshSide[] =>
   [side, ...linkedPeers(mesh, side)].filter(({ disk }) => disk === 'UpToDate')
-
-/** The model has no generation without a write, so this one is a write that nobody has acknowledged. */
-function startGeneration(mesh: Mesh, side: MeshSide): void {
-  const { claim, head } = side
-  const written: Write = { depth: 1 + Math.max(head?.depth ?? 0, claim?.depth ?? 0), before: head, isEmpty: true }
-  const next = head === claim ? written : { ...written, before: claim, of: written }
-  for (const one of mirrorsOf(mesh, side).filter((mirror) => mirror.claim === claim)) {
-    one.head = one.head === head ? written : { ...written, before: one.head, of: written }
-    one.claim = next
-  }
-}
 
 function setReads(mesh: Mesh, side: MeshSide, end: MeshEnd, isOn: boolean): void {
   const isServed = side.hasNoReads === true || (side.isPrimary && hasDataAccess(mesh, side))

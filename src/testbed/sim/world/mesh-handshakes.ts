@@ -22,7 +22,7 @@ import { announceRise, isDetached, resyncSources } from './mesh-disks.ts'
 import type { MeshEvents } from './mesh-events.ts'
 import { clearMarks, saveMarks } from './mesh-losses.ts'
 import { reconciliationSource } from './mesh-reconciliation.ts'
-import { contains } from './writes.ts'
+import { contains, startGeneration } from './writes.ts'
 
 export function meet(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): void {
   const atA = endTo(a, b.node)
@@ -179,7 +179,11 @@ function refuses(mesh: Mesh, writer: MeshSide, replica: MeshSide): boolean {
 function meetAsWriter(mesh: Mesh, writer: MeshSide, peer: MeshSide): void {
   if (writer.newGeneration !== 'due' || peer.part !== 'replica') return
   if (isIncomplete(peer) || peer.disk === 'Consistent' || peer.isLeftOutdated === true) beginGeneration(mesh, writer)
-  else writer.newGeneration = 'cancelled'
+  else if (peer.disk === 'Outdated' && peer.claim === writer.claim && feedOf(mesh, writer) === undefined) {
+    // Seen on DRBD 9.3.3: that replica rises and takes the generation, so the complete ones are resynced from it.
+    startGeneration([peer], peer)
+    Object.assign(writer, { claim: peer.claim, newGeneration: undefined })
+  } else writer.newGeneration = 'cancelled'
 }
 
 /** Seen on DRBD 9.3.3: a diskless writer begins a generation that is due, even if no complete replica is there to learn of it. */

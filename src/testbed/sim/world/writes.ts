@@ -63,3 +63,18 @@ export function keepAloneWrite(history: WriteHistory, write: Write, nowMs: numbe
   if (old && contains(old.write, history.binding) && contains(write, old.write)) history.binding = old.write
   history.aloneWrites = [...history.aloneWrites.filter(({ atMs }) => nowMs - atMs < MAX_LOST_ALONE_MS), { write, atMs: nowMs }]
 }
+
+interface Replica {
+  head: Write | undefined
+  claim: Write | undefined
+}
+
+/** The model has no generation without a write, so this one is a write that nobody has acknowledged. */
+export function startGeneration(mirrors: readonly Replica[], { claim, head }: Replica): void {
+  const written: Write = { depth: 1 + Math.max(head?.depth ?? 0, claim?.depth ?? 0), before: head, isEmpty: true }
+  const next = head === claim ? written : { ...written, before: claim, of: written }
+  for (const one of mirrors.filter((mirror) => mirror.claim === claim)) {
+    one.head = one.head === head ? written : { ...written, before: one.head, of: written }
+    one.claim = next
+  }
+}
