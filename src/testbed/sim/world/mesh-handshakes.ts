@@ -175,7 +175,7 @@ function refuses(mesh: Mesh, writer: MeshSide, replica: MeshSide): boolean {
   return isBehind && !linkedPeers(mesh, replica).some(({ disk }) => disk === 'UpToDate')
 }
 
-/** The return of a complete replica cancels the new generation. That of one which the writer cannot make UpToDate begins it. */
+/** The return of an UpToDate replica cancels the new generation. So does that of an Outdated one, if the writer still has data. */
 function meetAsWriter(mesh: Mesh, writer: MeshSide, peer: MeshSide): void {
   if (writer.newGeneration !== 'due' || peer.part !== 'replica') return
   if (isIncomplete(peer) || peer.disk === 'Consistent' || peer.isLeftOutdated === true) beginGeneration(mesh, writer)
