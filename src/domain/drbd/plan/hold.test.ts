@@ -43,6 +43,11 @@ test.each([
   expect([...heldPeers({ ...facts, resource, ...change })]).toEqual(held)
 })
 
+test('a source that is still Consistent keeps the writer out after it has disconnected its target', () => {
+  const held = (disk) => heldPeers({ ...facts, resource: cutOff({ disk }, { a1: { ...AWAY, peerDiskState: 'Inconsistent' } }) }).has('a2')
+  expect(['Consistent', 'UpToDate'].map(held)).toEqual([true, false])
+})
+
 describe('a suspect replica', () => {
   const MARKED = { ...AWAY, outOfSyncKib: 8 }
   const THREE = cutOff({}, { a1: MARKED, b2: {} })

@@ -29,7 +29,6 @@ import {
   isConsistent,
   isDiskless,
   isDisklessPeer,
-  isIncompletePeer,
   isKnownBehind,
   isResyncSource,
   isWriterWithoutDisk,
@@ -214,15 +213,15 @@ function mayOverwrite({ isSuspect, version, reportOf }: HoldFacts, replicas: rea
 }
 
 /**
- * A source can stay Consistent until its agent has disconnected the target (consistent-source.ts). Nothing shows that before a reading has
- * the loss.
+ * A source can stay Consistent until a moment after its agent has disconnected the target (consistent-source.ts). Nothing shows that before
+ * a reading has the loss.
  */
 function isUndecidedSource(facts: HoldFacts, { peer: writer }: Connection): boolean {
   const { resource, memory, nowMs } = facts
   const mayBeConsistent = isConsistent(resource) || memory?.get(writer)?.lostAtMs === undefined
   // The longest wait for that disconnect, and its command.
   const isInTime = nowMs - heldSinceMs(facts, writer) < STALLED_AFTER_MS + HOLD_SETTLE_MS
-  return resource.connections.some(isIncompletePeer) && mayBeConsistent && isInTime
+  return resource.connections.some((one) => hasDisk(one, 'Inconsistent')) && mayBeConsistent && isInTime
 }
 
 /** Either agent may be down. */
