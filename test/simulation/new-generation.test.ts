@@ -1,5 +1,6 @@
 /** The link returns after a fence, and before the VMs have restarted. */
 import { expect, test } from 'vitest'
+import { runMeshCommand } from '../../src/testbed/sim/world/mesh-changes.ts'
 import { endTo, hasGap, type Mesh, type MeshSide, meshSideOn } from '../../src/testbed/sim/world/mesh.ts'
 import { Site } from '../bench/site-life/site.ts'
 
@@ -259,3 +260,27 @@ test.each([
     expect([site.harm([]).violations, gaps(), site.suspects]).toEqual([[], 0, []])
   },
 )
+
+test.each([
+  ['before', true],
+  ['after', false],
+])('a writer that shuts down between the takeover and its thaw costs no full copy if the link returns %s that', async (_, isEarly) => {
+  const site = new Site({ seed: 3, nodesOfRooms: [3, 2], hasReconnectRaces: true, volumes: [{ home: 'a1', replicas: ['a2', 'b1'] }] })
+  const { timeline, nodes, volumes } = site.world
+  const heal = () => ['a', 'witness'].forEach((other) => site.apply({ kind: 'heal', between: [other, 'b'] }))
+  await site.wait(10_000)
+  site.beginEvent()
+  site.apply({ kind: 'cut', from: 'a', to: 'api', isOneWay: false })
+  for (const to of ['api', 'witness', 'a']) site.apply({ kind: 'cut', from: 'b', to, isOneWay: false })
+  while (!site.members.some(({ standing }) => standing === 'fenced')) await timeline.runUntil(timeline.nowMs + 5)
+  nodes[0].stuckReadsUntilMs = timeline.nowMs + 4_000
+  if (isEarly) heal()
+  await site.wait(3_000)
+  runMeshCommand(volumes[0], meshSideOn(volumes[0], 0), { kind: 'secondary-force', resource: 'vm0' }, timeline.nowMs)
+  site.apply({ kind: 'shutdown', target: 'a1', backMs: 120_000 })
+  await site.wait(5_000)
+  heal()
+  await site.wait(25_000)
+  expect([site.world.counts.get('drbd new-generation'), unmarkedWrites(site), site.suspects]).toEqual([1, 0, []])
+  expect(site.harm([])).toMatchObject({ violations: [], copiedKib: 0 })
+})

@@ -64,7 +64,7 @@ export function nextNewGeneration(
   const hasTakenOver = (one: Connection): boolean =>
     isBeforeThis(facts, one) && lost.every(({ peer }) => reportOf(one.peer)?.some((end) => end.peer === peer && end.isUnlocked))
   if (replicas.length === 0 || connections.some(hasTakenOver)) return undefined
-  const unwritten = replicas.filter(({ peer }) => written?.has(peer) !== true)
+  const unwritten = replicas.filter(({ peer }) => written?.has(peer) !== true || lackingUnshared?.has(peer))
   const writers = connections.filter(({ peerRole }) => peerRole === 'Primary').map(({ peer }) => memory.get(peer))
   if (writers.length > 0) {
     // A new writer starts one only with its first write. One that is back from a cut waits for the fenced replica instead.

@@ -158,7 +158,7 @@ export class VolumeReview {
     })
     const lost = { resource, self: this.#self, memory: before, fenced: state.epoch.fences, suspects: volume.suspects }
     const endsOf = (peer: string) => reportOf(peer)?.ends
-    volume.newGeneration = nextNewGeneration(volume.newGeneration, { ...lost, reportOf: endsOf }, saved, nowMs)
+    volume.newGeneration = nextNewGeneration(volume.newGeneration, { ...lost, reportOf: endsOf }, volume.saved, nowMs)
     if (now) this.#admit(volume, now)
     // Older formats cannot say that a disk is not ready.
     if (now === undefined || this.hasOldFormat()) return

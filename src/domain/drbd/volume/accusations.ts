@@ -139,7 +139,8 @@ export function nextAccusations(
     const mayFollow = isUndecided || !isConnectedUpToDate(connection)
     const missed = missedWrites(connection, reading)
     if (wasAwaited ? mayFollow : missed === 'acknowledged') awaitingResync.add(peer)
-    if (wasLacking ? mayFollow : missed === 'unshared') lackingUnshared.add(peer)
+    const hasHung = missed === 'unshared' || (missed !== undefined && !wasAwaited && isMarkedAtDemotion(connection, reading))
+    if (wasLacking ? mayFollow : hasHung) lackingUnshared.add(peer)
     // A failover depends on the survivor, so the fenced replica is repaired instead.
     const givesWay = isFenced(self) && !isFenced(peer)
     if (wasLacking && givesWay && !mayFollow) givesWayTo.add(peer)
