@@ -59,6 +59,7 @@ function startModel({ isFreezeMode, tieBreaker }: Recording) {
     isRaceLost: () => false,
     isConnectDue: () => true,
     isWriteMissed: () => false,
+    isGenerationLate: () => false,
   }
   const turn = (): void => {
     kernels.nowMs += TURN_MS

@@ -244,18 +244,21 @@ test('a VM gets no I/O error if DRBD thaws it again with only a replica that has
   expect(site.harm([]).violations).toEqual([])
 })
 
-test.each([1, 2, 3])('an idle VM resumes after a short cut from both replicas during their resync (seed %i)', async (seed) => {
-  const site = await siteOf({ seed, volumes: [{ home: 'a2', replicas: ['a1', 'b1'] }] })
-  replaceDisk(site, 'b1', HOUR_MS)
-  await site.wait(10_000)
-  for (const to of ['a1', 'b1']) site.apply({ kind: 'cut', from: 'a2', to, isOneWay: false, path: 1 })
-  await site.wait(2_250)
-  // The model's VMs are never idle. On DRBD, the start of a resync leaves a generation due until the next write.
-  Object.assign(meshSideOn(site.world.volumes[0], A2), { newGeneration: 'due' })
-  site.apply({ kind: 'heal' })
-  await site.wait(10_000)
-  expect(site.writers).toEqual(['a2'])
-})
+test.each([1, 2, 3, 4, 5, 6, 7, 8])(
+  'an idle VM resumes after a short cut from both replicas during their resync (seed %i)',
+  async (seed) => {
+    const site = await siteOf({ seed, volumes: [{ home: 'a2', replicas: ['a1', 'b1'] }] })
+    replaceDisk(site, 'b1', HOUR_MS)
+    await site.wait(10_000)
+    for (const to of ['a1', 'b1']) site.apply({ kind: 'cut', from: 'a2', to, isOneWay: false, path: 1 })
+    await site.wait(2_250)
+    // The model's VMs are never idle. On DRBD, the start of a resync leaves a generation due until the next write.
+    Object.assign(meshSideOn(site.world.volumes[0], A2), { newGeneration: 'due' })
+    site.apply({ kind: 'heal' })
+    await site.wait(10_000)
+    expect(site.writers).toEqual(['a2'])
+  },
+)
 
 test('every replica becomes suspect if a frozen VM reaches an Outdated one just as it loses the complete ones', async () => {
   const site = await siteOf({ seed: 2, fullCopyMs: 10_000, volumes: [{ home: 'b2', replicas: ['a1', 'a2', 'b1'] }] })
@@ -589,4 +592,17 @@ test('a writer that has lost a resync target is suspended only when it notices t
   expect([endTo(writer, A1)?.connection, awaitsOutdatedReplica(volume, writer)]).toEqual(['Connected', false])
   await site.wait(2_000)
   expect([endTo(writer, A1)?.connection, awaitsOutdatedReplica(volume, writer)]).toEqual(['Connecting', true])
+})
+
+test('a VM does not read a replica that missed a write as its resync ended', async () => {
+  const site = await siteOf({ volumes: Array.from({ length: 30 }, () => ({ home: 'a2', replicas: ['a1', 'b1'] })) })
+  site.apply({ kind: 'power-off', target: 'b1' })
+  await site.wait(20_000)
+  site.apply({ kind: 'power-on', target: 'b1' })
+  await site.wait(50_000)
+  const { counts, volumes } = site.world
+  const ends = volumes.flatMap(({ sides }) => sides.flatMap((side) => side.ends))
+  const staleReads = [...counts.keys()].filter((name) => name.startsWith('exception P4'))
+  expect([counts.has('drbd copy-marked'), staleReads]).toEqual([true, []])
+  expect([site.suspects, ends.filter(({ isUnread }) => isUnread), site.harm([]).violations]).toEqual([[], [], []])
 })

@@ -164,13 +164,6 @@ describe('the diskless writer', () => {
     expect(reports.map(reporting)).toEqual([undefined, undefined, 'reads-on'])
   })
 
-  test('turns reads on again for a replica that is not suspect once DRBD resyncs it', () => {
-    const reportOf = () => [storageEntry('a2', { isOwnUpToDate: false, repair: { isIncomplete: true } })]
-    const readsWith = (b1: End) =>
-      reads(volumeWith({ a1: {}, b1 }, { role: 'Primary', disk: 'Diskless' }), { ...isOff, suspects: new Map(), reportOf })
-    expect([readsWith({ peerDiskState: 'Inconsistent' }), readsWith(AWAY)]).toEqual(['reads-on', undefined])
-  })
-
   test('does not read it again for a suspicion of the other replica, until a mark shows', () => {
     const suspects = new Map([
       ['a1', 'marks'],

@@ -192,10 +192,9 @@ export const canStopReads = (shown: ShownResource | undefined, connection: Conne
   shown?.quorum === 'off' && isFreezing(shown, connection) && optionsOf(shown, connection)?.allowRemoteRead !== undefined
 
 /** Reports can be missing, as after each new epoch. So a peer that is not read stays suspect until its own agent says otherwise. */
-function isSuspectPeer({ resource, suspects, unread, late, reportOf }: RepairView, peer: string): boolean {
+function isSuspectPeer({ suspects, unread, late, reportOf }: RepairView, peer: string): boolean {
   const [end] = reportOf(peer) ?? []
-  const isResyncing = end?.repair?.isIncomplete === true && resource.connections.some((one) => one.peer === peer && isIncompletePeer(one))
-  return suspects.has(peer) || late.has(peer) || (unread.has(peer) && end?.isOwnUpToDate !== true && end?.isClient !== true && !isResyncing)
+  return suspects.has(peer) || late.has(peer) || (unread.has(peer) && end?.isOwnUpToDate !== true && end?.isClient !== true)
 }
 
 /**

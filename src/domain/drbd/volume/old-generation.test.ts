@@ -115,6 +115,17 @@ test('a resync target is not read again until its source reports no mark, three 
   expect([isLate({ a1: {} }, 3_999), isLate({}), isLate(marked), isLate({ a1: {} })]).toEqual([true, true, true, false])
 })
 
+test('a running writer reads a replica only once the other reports no mark, three seconds after its resync', () => {
+  const isLate = (b1: End, nowMs: number, a1 = {}) => {
+    const writer = volumeWith({ a1: {}, b1 }, { role: 'Primary', disk: 'Diskless' })
+    const { mirrors } = nextMirrors({ peers: ['a1'], hasLostAll: false }, repairReading('a2', writer, { nowMs: 1_000 }), undefined)
+    const { reportOf } = repairReading('b1', writer, { said: { a1, b1: {} }, nowMs })
+    return lateReplicas({ mirrors, unread: new Set(nowMs > 1_000 ? ['b1'] : []) }, writer, reportOf).has('b1')
+  }
+  expect([isLate(AWAY, 1_000), isLate({ peerDiskState: 'Inconsistent' }, 1_000)]).toEqual([true, true])
+  expect([isLate({}, 3_999), isLate({}, 4_000, { repair: { hasMarks: true } }), isLate({}, 4_000)]).toEqual([true, true, false])
+})
+
 test('a running writer accuses an unfenced resync target that reports an UpToDate disk after its loss', () => {
   const accused = (b1: Said[string], { lostAtMs = -1, isFenced = false, isFrozen = false } = {}) => {
     const writer = volumeWith({ a1: {}, b1: { ...AWAY, peerDiskState: 'Inconsistent' } }, { role: 'Primary', disk: 'Diskless', isFrozen })

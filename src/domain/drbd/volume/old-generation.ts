@@ -25,8 +25,8 @@ export interface Mirrors {
   readonly peers: readonly string[]
   /** It has lost each of them since. */
   readonly hasLostAll: boolean
-  /** When it last resumed after that. Not saved. */
-  readonly resumedAtMs?: number | undefined
+  /** When it last resumed after that, or gained a replica. Not saved. */
+  readonly changedAtMs?: number | undefined
   readonly late?: LateReplica | undefined
   /** See `overwrittenTargets`. */
   readonly overwritten?: readonly string[] | undefined
@@ -122,8 +122,8 @@ function afterReading(
     one.connectionState === 'Connected' &&
     (hasDisk(one, 'Consistent') || hasDisk(one, 'Outdated'))
   const peers = resource.connections.filter((one) => isConnectedUpToDate(one) || isStill(one)).map(({ peer }) => peer)
-  const resumedAtMs = hasLostAll ? nowMs : before?.resumedAtMs
   const wasMirror = (peer: string): boolean => before?.peers.includes(peer) === true
+  const changedAtMs = before && (hasLostAll || !peers.every(wasMirror) ? nowMs : before.changedAtMs)
   const hasRegainedOne = before?.peers.some((peer) => isConnectedTo(resource, peer) && wasLost(peer, resource, lastWriting)) === true
   // During the freeze, another replica can have resynced one that the writer had left behind.
   // A fenced one calls itself UpToDate until it has met another.
@@ -139,7 +139,7 @@ function afterReading(
     lastWriting !== undefined && connectionTo(resource, peer)?.lossesAtConnect === connectionTo(lastWriting, peer)?.lossesAtConnect
   // Then no other replica can have acknowledged those writes.
   const isOnlyOne = peers.length === 1 && before?.peers.every(hasStayedAway) === true
-  if (!hasLostAll && !hasRegainedOne) return { mirrors: { peers, hasLostAll: false, resumedAtMs }, leftOut: [] }
+  if (!hasLostAll && !hasRegainedOne) return { mirrors: { peers, hasLostAll: false, changedAtMs }, leftOut: [] }
   const joined = isOnlyOne ? [] : peers.filter((peer) => !wasMirror(peer))
   const unmarked = joined.filter((peer) => mayHaveParted || isApart(peer))
   // A resync target can have such a replica as its source.
@@ -148,7 +148,7 @@ function afterReading(
   const late = peer !== undefined && markedOn !== undefined ? { peer, markedOn, resumedAtMs: nowMs } : undefined
   // Without its source, no replica has those writes, and no copy could bring them back.
   const overwritten = peers.some(wasMirror) ? (before?.overwritten ?? []) : []
-  return { mirrors: { peers, hasLostAll: false, resumedAtMs, late }, leftOut: [...absent, ...unmarked, ...targets, ...overwritten] }
+  return { mirrors: { peers, hasLostAll: false, changedAtMs, late }, leftOut: [...absent, ...unmarked, ...targets, ...overwritten] }
 }
 
 /**
@@ -176,9 +176,9 @@ const isOutdated = (end: StorageEntry | undefined): boolean =>
   end?.repair !== undefined && !end.isOwnUpToDate && !end.isClient && end.repair.isUnready !== true
 
 /**
- * The writes that hung at the last loss go only to the replicas that the writer had then. Another one that has caught up since is UpToDate
- * without them. So it is not read until the others have had the time to mark them, and show no mark. Writes also miss a replica that
- * DRBD has outdated because it does not reach the writer, and makes UpToDate as the writer connects.
+ * A replica that catches up can be UpToDate without some writes: those that hung at the writer's last loss, and those of the moment in
+ * which its resync ends. So it is not read until the others have had the time to mark them, and show no mark. Writes also miss a replica
+ * that DRBD has outdated because it does not reach the writer, and makes UpToDate as the writer connects.
  */
 export function lateReplicas(
   { mirrors, unread = new Set() }: { readonly mirrors?: Mirrors | undefined; readonly unread?: ReadonlySet<string> | undefined },
@@ -196,10 +196,9 @@ export function lateReplicas(
     isConnectedUpToDate(one) && !unread.has(one.peer) && reportOf(one.peer)?.ends[0]?.isOwnUpToDate === true
   const rising = connections.some(isGood) ? connections.filter(mayRise).map(({ peer }) => peer) : []
   const hasDiskNow = (peer: string): boolean => reportOf(peer) !== undefined && reportOf(peer)?.ends[0]?.isDetached !== true
-  const replicas = mirrors.hasLostAll ? connections.filter((one) => !isDisklessPeer(one)).map(({ peer }) => peer) : []
+  const replicas = connections.filter((one) => !isDisklessPeer(one)).map(({ peer }) => peer)
   const behind = replicas.filter((peer) => !mirrors.peers.includes(peer) && hasDiskNow(peer))
-  // A resync that ends just after the thaw can leave out those writes too.
-  const settledAtMs = (mirrors.resumedAtMs ?? -Infinity) + SUSPICION_SETTLE_MS
+  const settledAtMs = (mirrors.changedAtMs ?? -Infinity) + SUSPICION_SETTLE_MS
   const mayHaveMarks = (report: PeerReport | undefined, peer: string): boolean =>
     report === undefined || report.receivedAtMs < settledAtMs || endTo(report, peer)?.repair?.hasMarks === true
   const writtenTo = mirrors.hasLostAll ? [] : mirrors.peers

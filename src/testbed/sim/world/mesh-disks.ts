@@ -151,6 +151,10 @@ function changeDisk(mesh: Mesh, side: MeshSide, events: MeshEvents): void {
     side.pausedAtMs = !source && linkedPeers(mesh, side).some(({ disk }) => disk === 'UpToDate') ? events.nowMs : undefined
     if (!source || events.nowMs < side.syncedAtMs || !events.passes(side.node, source.node)) return
     const hadNewest = contains(side.head, mesh.acknowledged)
+    // Seen on DRBD 9.3.3: the writer calls the target Consistent for a moment, and sends it no write.
+    const isBusy = (one: MeshSide): boolean => one.isPrimary && one.disk === 'Diskless' && !one.isFrozen && !one.isHanging
+    if (side.claim !== source.claim && linkedPeers(mesh, side).some(isBusy) && events.isGenerationLate())
+      Object.assign(side, { missesNextWrite: true, holdsNextWrite: false })
     copyMarked(side, source)
     // Seen on DRBD 9.3.3: a target that has lost a diskless writer marks that writer's last blocks, and fetches them from its source.
     const hasLostWriter = mesh.sides.some((one) => one.isFrozen && one.part !== 'replica' && !linkedPeers(mesh, side).includes(one))

@@ -13,6 +13,8 @@ export interface MeshEvents {
   readonly isConnectDue: () => boolean
   /** The writer resumes before it knows that a replica has become UpToDate. */
   readonly isWriteMissed: () => boolean
+  /** A diskless writer learns of the end of a resync before it learns the target's data generation. */
+  readonly isGenerationLate: () => boolean
   /** Two replicas meet while only one has marks from the loss of the writer. */
   readonly isReconciled: () => boolean
   /** Both were written, so DRBD closes their connection. */
