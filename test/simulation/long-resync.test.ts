@@ -318,6 +318,7 @@ describe('a room that returns with two of three replicas', () => {
 
   test('resyncs neither from the other before that one has caught up', async () => {
     const site = await returningSite(24)
+    site.world.lateGenerationShare = 0
     const ends = site.world.volumes.flatMap(({ sides }) => sides.flatMap((side) => side.ends))
     let oldSources = 0
     for (let waitedMs = 0; waitedMs < 50_000; waitedMs += 250) {
@@ -357,6 +358,7 @@ describe('a room that is lost while one of its two replicas resyncs from the oth
   async function resyncingSite(): Promise<Site> {
     const volumes = Array.from({ length: 6 }, (_, vm) => ({ home: vm % 2 === 0 ? 'a2' : 'b2', replicas: ['a1', 'b1', 'b2'] }))
     const site = await siteOf(volumes, { hasReconnectRaces: true, storage: { volumes, hasQuorum: false, upMs: [0, 3_000] } })
+    site.world.lateGenerationShare = 0
     await replaceDisk(site, 'b1')
     return site
   }

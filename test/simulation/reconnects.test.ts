@@ -203,6 +203,7 @@ test('the agents open a connection again that DRBD refused because a satellite m
 
 test('a writer that lost its replicas one after the other costs no full copy when both return', async () => {
   const site = await siteOf({ nodesOfRooms: [3, 3], resyncMs: [0, 0] })
+  site.world.lateGenerationShare = 0
   site.apply({ kind: 'power-off', target: 'b1' })
   await site.wait(25_000)
   site.apply({ kind: 'power-off', target: 'a1' })
@@ -329,6 +330,7 @@ test('two replicas that outdate each other after a short cut are repaired from t
 
 test('a replica that returns from a fence and is lost again gets no full copy', async () => {
   const site = await siteOf({ nodesOfRooms: [3, 3], resyncMs: [0, 0] })
+  site.world.lateGenerationShare = 0
   const isApart = ({ sides: [a1] }: Mesh): boolean => a1?.ends.some(({ connection }) => connection !== 'Connected') === true
   const loseA1 = async (): Promise<void> => {
     site.apply({ kind: 'power-off', target: 'a1' })

@@ -11,6 +11,7 @@ const STORAGE_PATH = 1
 async function returnedSite(): Promise<Site> {
   const volumes = Array.from({ length: 24 }, () => ({ home: 'a2', replicas: ['a1', 'b1'] }))
   const site = new Site({ nodesOfRooms: [2, 2], paths: 2, hasReconnectRaces: true, volumes })
+  site.world.lateGenerationShare = 0
   await site.wait(10_000)
   site.apply(CUT)
   await site.wait(10_000)

@@ -594,15 +594,53 @@ test('a writer that has lost a resync target is suspended only when it notices t
   expect([endTo(writer, A1)?.connection, awaitsOutdatedReplica(volume, writer)]).toEqual(['Connecting', true])
 })
 
+/** The resync of b1 has just ended. */
+async function afterResync(lateGenerationShare: number, during = (_: Site) => {}): Promise<Site> {
+  const site = await siteOf({ volumes: [{ home: 'a2', replicas: ['a1', 'b1'] }], fullCopyMs: 10_000 })
+  site.world.lateGenerationShare = lateGenerationShare
+  replaceDisk(site, 'b1', 5_000)
+  await site.wait(3_000)
+  during(site)
+  await site.wait(2_500)
+  expect(meshSideOn(site.world.volumes[0] as Mesh, B1)?.resyncs).toBeGreaterThan(0)
+  site.world.lateGenerationShare = 0
+  return site
+}
+
+const readsOff = ({ world }: Site): number => world.volumes[0].sides.flatMap(({ ends }) => ends).filter(({ isUnread }) => isUnread).length
+
 test('a VM does not read a replica that missed a write as its resync ended', async () => {
-  const site = await siteOf({ volumes: Array.from({ length: 30 }, () => ({ home: 'a2', replicas: ['a1', 'b1'] })) })
-  site.apply({ kind: 'power-off', target: 'b1' })
-  await site.wait(20_000)
-  site.apply({ kind: 'power-on', target: 'b1' })
-  await site.wait(50_000)
-  const { counts, volumes } = site.world
-  const ends = volumes.flatMap(({ sides }) => sides.flatMap((side) => side.ends))
+  const site = await afterResync(1)
+  await site.wait(15_000)
+  const { counts } = site.world
   const staleReads = [...counts.keys()].filter((name) => name.startsWith('exception P4'))
-  expect([counts.has('drbd copy-marked'), staleReads]).toEqual([true, []])
-  expect([site.suspects, ends.filter(({ isUnread }) => isUnread), site.harm([]).violations]).toEqual([[], [], []])
+  expect([counts.get('drbd copy-marked'), staleReads, site.suspects, readsOff(site), site.harm([]).violations]).toEqual([1, [], [], 0, []])
+})
+
+test.each(['a1', 'a2', 'b1'])('reads from a resynced replica stay off until the agent on %s is back', async (target) => {
+  const site = await afterResync(0, (one) => one.apply({ kind: 'install', target, backMs: 2_500 }))
+  await site.wait(10_000)
+  const whileDown = readsOff(site)
+  await site.waitUntil(() => site.world.nodes.every(({ state }) => state !== undefined), 100_000)
+  await site.wait(10_000)
+  expect([whileDown, readsOff(site), site.writers]).toEqual([1, 0, ['a2']])
+})
+
+test('a source that is lost just after its resync gets a full copy, because the writer started no generation', async () => {
+  const site = await afterResync(0)
+  const source = meshSideOn(site.world.volumes[0] as Mesh, A1) as MeshSide
+  site.apply({ kind: 'power-off', target: 'a1' })
+  await site.wait(40_000)
+  const whileAway = site.writers
+  site.apply({ kind: 'power-on', target: 'a1' })
+  await site.wait(90_000)
+  expect([whileAway, site.world.counts.get('drbd copy-all'), hasGap(source), site.suspects]).toEqual([['a2'], 1, false, []])
+  expect(site.harm([]).violations).toEqual([])
+})
+
+test('a source can shut down just after its resync without stopping the VM', async () => {
+  const site = await afterResync(0)
+  site.apply({ kind: 'shutdown', target: 'a1', backMs: 120_000 })
+  await site.wait(15_000)
+  expect([site.writers, site.harm([]).violations]).toEqual([['a2'], []])
 })

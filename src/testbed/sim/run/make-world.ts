@@ -49,6 +49,8 @@ export function createWorld(schedule: Schedule, isTracing: boolean): World {
     timeline,
     random,
     storageRandom: randomFrom(Math.imul(options.seed, 86_028_121) + 31),
+    // About as on DRBD 9.3.3, if the VM always wrote in that moment.
+    lateGenerationShare: 1 / 10,
     nodes,
     nodeByName: new Map(nodes.map((node) => [node.name, node])),
     network: createNetwork(sites, nodes.length, options.paths, timeline, random),

@@ -150,8 +150,11 @@ function leaveMesh(mesh: Mesh, side: MeshSide, peer: number): boolean {
   const own = endTo(side, peer)
   const back = other && endTo(other, side.node)
   if (!own || !back || side.isPrimary) return false
-  // Seen on DRBD 9.3.3 and 9.3.5: a Primary declines the loss of its last UpToDate replica.
-  const needsThis = (one: MeshSide): boolean => one.isPrimary && mirrorsOf(mesh, one).length === 1 && mirrorsOf(mesh, one).includes(side)
+  // Seen on DRBD 9.3.3 and 9.3.5: a Primary declines the loss of its last UpToDate replica. By the source, an unread one does not count.
+  const needsThis = (one: MeshSide): boolean => {
+    const read = mirrorsOf(mesh, one).filter(({ node }) => endTo(one, node)?.isUnread !== true)
+    return one.isPrimary && read.length === 1 && read.includes(side)
+  }
   if (linkedPeers(mesh, side).some(needsThis)) return false
   const isOutdated = side.disk === 'Outdated' || linkedPeers(mesh, side).some(({ isPrimary }) => isPrimary)
   if (isOutdated && (side.disk === 'UpToDate' || side.disk === 'Consistent')) side.disk = 'Outdated'

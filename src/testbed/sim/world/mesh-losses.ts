@@ -81,6 +81,10 @@ export function loseEnd(mesh: Mesh, side: MeshSide, end: MeshEnd, events: Pick<M
   // Seen on DRBD 9.3.3: the lost replica already has the generation that the next write confirms.
   const keepsGeneration = side.isGenerationOpen === true && side.failsWithoutQuorum !== true
   if (side.isPrimary && isOfReplica && keepsGeneration && feedOf(mesh, side) !== undefined) side.leftOut = [end.peer]
+  // By the source of 9.3.3, a replica that it does not read is no data either.
+  const hasOnlyUnread = feedOf(mesh, side) === undefined && linkedPeers(mesh, side).some(({ disk }) => disk === 'UpToDate')
+  if (side.isPrimary && isOfReplica && hasOnlyUnread && mesh.hasReconnectRaces === true && mesh.hasNewHandshake !== true)
+    side.leftOut = [end.peer]
   if (side.isPrimary && isOfReplica) for (const other of mesh.sides) if (other !== side && other.isPrimary) other.mayMissGeneration = true
   if (!side.isPrimary || !end.isLocked || end.isPeerOutdated) return
   const hasOther = side.ends.some((one) => one.connection === 'Connected' && looksUpToDate(meshSideOn(mesh, one.peer)))

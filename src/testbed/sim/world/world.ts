@@ -206,6 +206,8 @@ export interface World {
   readonly random: Random
   /** A separate stream, so that one more storage report does not change the timing of everything else. */
   readonly storageRandom: Random
+  /** The resyncs that miss a write as they end. A test of another rule can set it to 0. */
+  lateGenerationShare: number
   readonly nodes: readonly SimNode[]
   readonly nodeByName: ReadonlyMap<string, SimNode>
   readonly network: Network
