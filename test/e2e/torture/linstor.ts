@@ -223,7 +223,10 @@ export class Linstor {
     }
     const { diskless, suspensions } = this.#resourceOf(volume)
     if (!volume.replicas.includes(node) && !(diskless.has(node) && this.#attachedTo(volume).includes(node))) {
-      if (adjusted.has(volume)) await step('down', `drbdsetup down ${name}`, () => [adjusted.delete(volume), suspended.delete(volume)])
+      if (!adjusted.has(volume)) return
+      // A failed `down` can have removed some connections, which the next attach must restore.
+      adjusted.set(volume, '')
+      await step('down', `drbdsetup down ${name}`, () => [adjusted.delete(volume), suspended.delete(volume)])
       return
     }
     const file = this.#fileOf(volume, satellite)
