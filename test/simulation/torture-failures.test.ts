@@ -644,3 +644,28 @@ test('a source can shut down just after its resync without stopping the VM', asy
   await site.wait(15_000)
   expect([site.writers, site.harm([]).violations]).toEqual([['a2'], []])
 })
+
+test('a returning suspect that is sent the marks of its own gap does not accuse the sound replica', async () => {
+  const site = await siteOf({ volumes: [{ home: 'a2', replicas: ['a1', 'b1'] }], fullCopyMs: 10_000 })
+  const suspect = meshSideOn(site.world.volumes[0] as Mesh, B1) as MeshSide
+  site.apply({ kind: 'power-off', target: 'b1' })
+  await site.wait(3_000)
+  await cutStorage(site, 'a2', 'a1', 3_000)
+  site.apply({ kind: 'heal' })
+  await site.wait(30_000)
+  await cutStorage(site, 'a2', 'b1', 0)
+  site.apply({ kind: 'power-on', target: 'b1' })
+  await site.waitUntil(() => suspect.disk === 'Outdated', 30_000)
+  // The model sends no marks, so this test causes the events of the trace.
+  const end = endTo(suspect, A1) as MeshEnd
+  end.marks = 2
+  await site.wait(5_000)
+  const before = site.suspects
+  site.apply({ kind: 'heal' })
+  const { timeline } = site.world
+  while (suspect.disk === 'Outdated' && timeline.nowMs < 120_000) await timeline.runUntil(timeline.nowMs + 5)
+  end.marks = 3
+  site.apply({ kind: 'storage', target: 'a1', how: 'hang', forMs: 2_000 })
+  await site.wait(30_000)
+  expect([before, site.suspects, hasGap(suspect), site.harm([]).violations]).toEqual([['vm0 on b1'], [], false, []])
+})

@@ -87,6 +87,16 @@ describe('a peer is accused', () => {
       expect(need(now(risen, { signals: { resyncedFrom: 2 } }), change)).toBeUndefined()
     })
 
+    test('but not by a suspect whose marks grew while it was Outdated, if the writer reports that it writes to the peer', () => {
+      const previous = withB1({ outOfSyncKib: 584 }, { disk: 'Outdated' }, { ...WRITER, ...AWAY })
+      const writing = { peer: 'b1', isPeerUpToDate: true, isFrozen: false }
+      const needIf = (change = {}) =>
+        need(now(risen, { outOfSyncKib: 624 }), { previous, isSuspect: true, said: { a2: writing }, ...change })
+      const reports = [{}, { a2: { ...writing, isFrozen: true } }, { a2: { ...writing, isPeerUpToDate: false } }]
+      const others = [{ isSuspect: false }, { previous: behind('Outdated') }, ...reports.map((one) => ({ said: one }))]
+      expect([needIf(), new Set(others.map(needIf))]).toEqual([undefined, new Set(['marks'])])
+    })
+
     test('but not if the peer is Primary, because an Outdated replica marks what it misses of that one', () => {
       expect(need(now(risen, { peerRole: 'Primary' }), { previous: behind('Outdated') })).toBeUndefined()
     })

@@ -292,7 +292,8 @@ function hasGainedMarks(connection: Connection, reading: AccusationReading, isAw
   const lastResync = Math.max(0, ...resource.connections.map(({ signals }) => signals?.resyncedFrom ?? 0))
   const isRaised = ({ signals }: Connection): boolean =>
     isNew(signals?.raisedOwnDisk, { previous: reading.lastUpToDate ?? previous }) && signals.raisedOwnDisk > lastResync
-  const hasRisen = connection.peerRole !== 'Primary' && (hasDisk(previous, 'Outdated') || resource.connections.some(isRaised))
+  const mayBeNewer = connection.peerRole !== 'Primary' && !getsMarksFrom(before, reading)
+  const hasRisen = mayBeNewer && (hasDisk(previous, 'Outdated') || resource.connections.some(isRaised))
   if (!(hasJustMet ? isComplete(previous) : hasRisen || hasDisk(previous, 'UpToDate'))) return false
   // A complete resync leaves no mark. One from a third replica can, and only another copy clears those.
   const hasResyncEnded = !isAway && (hasDisk(before, 'Inconsistent') || isResynced(connection, reading))
@@ -312,6 +313,20 @@ function hasGainedMarks(connection: Connection, reading: AccusationReading, isAw
   if (!isWritten || resource.resyncs !== previous.resyncs) return false
   const isVerified = isNew(connection.signals?.verified, reading) || [before, connection].some(isVerifying)
   return isAway || (isConnectedUpToDate(connection) && !isVerified && !isSyncedFromHere(connection))
+}
+
+/**
+ * An Outdated replica can be sent the marks of the writes that it misses itself. If it is suspect, an accusation for those would leave no
+ * source. So it relies on the writer's agent, which accuses a peer that it has left out.
+ * @param before the connection at the previous reading
+ */
+function getsMarksFrom(before: Connection, { resource, isSuspect, reportOf }: AccusationReading): boolean {
+  const writesToPeer = (writer: Connection): boolean => {
+    const end = endTo(reportOf(writer.peer), before.peer)
+    return end?.repair !== undefined && end.isPeerUpToDate && !end.isFrozen
+  }
+  const hadMarks = isConnectedUpToDate(before) && markedKib(before) > 0
+  return isSuspect && hadMarks && resource.connections.filter(isWriterWithoutDisk).some(writesToPeer)
 }
 
 /** Which writes the peer has missed since the previous reading. */
