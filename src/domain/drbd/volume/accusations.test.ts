@@ -97,6 +97,19 @@ describe('a peer is accused', () => {
       expect([needIf(), new Set(others.map(needIf))]).toEqual([undefined, new Set(['marks'])])
     })
 
+    test('also by such a suspect if that report is old, the peer has reconnected, or a second Primary does not report', () => {
+      const previous = withB1({ outOfSyncKib: 584 }, { disk: 'Outdated' }, { ...WRITER, ...AWAY })
+      const reading = { previous, isSuspect: true, said: { a2: { peer: 'b1', isPeerUpToDate: true, isFrozen: false } } }
+      const grown = { outOfSyncKib: 624 }
+      const { reportOf } = repairReading('a1', previous, reading)
+      const migrating = volumeWith({ b1: grown, a2: risen, b2: WRITER }, { signals: { last: 1 } })
+      expect([
+        need(now(risen, grown), { ...reading, reportOf, nowMs: 4_000 }),
+        need(now(risen, { ...grown, losses: 1 }), reading),
+        need(migrating, reading),
+      ]).toEqual(['marks', 'marks', 'marks'])
+    })
+
     test('but not if the peer is Primary, because an Outdated replica marks what it misses of that one', () => {
       expect(need(now(risen, { peerRole: 'Primary' }), { previous: behind('Outdated') })).toBeUndefined()
     })

@@ -34,6 +34,7 @@ import {
   markedKib,
   type Resource,
 } from '../model.ts'
+import { REPORT_EVERY_MS } from '../times.ts'
 import {
   accusationIn,
   endTo,
@@ -292,7 +293,7 @@ function hasGainedMarks(connection: Connection, reading: AccusationReading, isAw
   const lastResync = Math.max(0, ...resource.connections.map(({ signals }) => signals?.resyncedFrom ?? 0))
   const isRaised = ({ signals }: Connection): boolean =>
     isNew(signals?.raisedOwnDisk, { previous: reading.lastUpToDate ?? previous }) && signals.raisedOwnDisk > lastResync
-  const mayBeNewer = connection.peerRole !== 'Primary' && !getsMarksFrom(before, reading)
+  const mayBeNewer = connection.peerRole !== 'Primary' && !getsMarksFrom(connection, before, reading)
   const hasRisen = mayBeNewer && (hasDisk(previous, 'Outdated') || resource.connections.some(isRaised))
   if (!(hasJustMet ? isComplete(previous) : hasRisen || hasDisk(previous, 'UpToDate'))) return false
   // A complete resync leaves no mark. One from a third replica can, and only another copy clears those.
@@ -320,13 +321,15 @@ function hasGainedMarks(connection: Connection, reading: AccusationReading, isAw
  * source. So it relies on the writer's agent, which accuses a peer that it has left out.
  * @param before the connection at the previous reading
  */
-function getsMarksFrom(before: Connection, { resource, isSuspect, reportOf }: AccusationReading): boolean {
+function getsMarksFrom(connection: Connection, before: Connection, { resource, isSuspect, reportOf, nowMs }: AccusationReading): boolean {
   const writesToPeer = (writer: Connection): boolean => {
-    const end = endTo(reportOf(writer.peer), before.peer)
+    const report = reportOf(writer.peer)
+    const end = report && nowMs - report.receivedAtMs < 2 * REPORT_EVERY_MS ? endTo(report, connection.peer) : undefined
     return end?.repair !== undefined && end.isPeerUpToDate && !end.isFrozen
   }
-  const hadMarks = isConnectedUpToDate(before) && markedKib(before) > 0
-  return isSuspect && hadMarks && resource.connections.filter(isWriterWithoutDisk).some(writesToPeer)
+  const isSteady = [before, connection].every(isConnectedUpToDate) && before.losses === connection.losses
+  const writers = resource.connections.filter(({ peerRole }) => peerRole === 'Primary')
+  return isSuspect && isSteady && markedKib(before) > 0 && writers.length > 0 && writers.every(writesToPeer)
 }
 
 /** Which writes the peer has missed since the previous reading. */

@@ -82,12 +82,13 @@ export function loseEnd(mesh: Mesh, side: MeshSide, end: MeshEnd, events: Pick<M
   const keepsGeneration = side.isGenerationOpen === true && side.failsWithoutQuorum !== true
   if (side.isPrimary && isOfReplica && keepsGeneration && feedOf(mesh, side) !== undefined) side.leftOut = [end.peer]
   // By the source of 9.3.3, a replica that it does not read is no data either.
-  const hasOnlyUnread = feedOf(mesh, side) === undefined && linkedPeers(mesh, side).some(({ disk }) => disk === 'UpToDate')
-  if (side.isPrimary && isOfReplica && hasOnlyUnread && mesh.hasReconnectRaces === true && mesh.hasNewHandshake !== true)
-    side.leftOut = [end.peer]
+  const isUnread = ({ disk, node }: MeshSide): boolean => disk === 'UpToDate' && endTo(side, node)?.isUnread === true
+  const isOlderDrbd = mesh.hasReconnectRaces === true && mesh.hasNewHandshake !== true
+  const hasOnlyUnread = isOlderDrbd && feedOf(mesh, side) === undefined && linkedPeers(mesh, side).some(isUnread)
+  if (side.isPrimary && isOfReplica && hasOnlyUnread) side.leftOut = [...(side.leftOut ?? []), end.peer]
   if (side.isPrimary && isOfReplica) for (const other of mesh.sides) if (other !== side && other.isPrimary) other.mayMissGeneration = true
   if (!side.isPrimary || !end.isLocked || end.isPeerOutdated) return
-  const hasOther = side.ends.some((one) => one.connection === 'Connected' && looksUpToDate(meshSideOn(mesh, one.peer)))
+  const hasOther = !hasOnlyUnread && side.ends.some((one) => one.connection === 'Connected' && looksUpToDate(meshSideOn(mesh, one.peer)))
   if (mesh.hasReconnectRaces === true && side.part !== 'replica' && isOfReplica && hasOther && side.newGeneration !== 'lost')
     side.newGeneration = 'due'
   if (side.isFrozen) return
