@@ -67,6 +67,18 @@ test('turning auto-promote on waits for reads to be turned off again after an ad
   expect(step).toMatchObject({ kind: 'run', command: { kind: 'reads-off', peer: 'b1' } })
 })
 
+test('a writer keeps reading a suspect replica if an event shows the loss of the other before a reading does', () => {
+  const facts = planFactsOf(first, { ...kept, unread: new Set(['b1']) })
+  const isTurnedOff = (role, atMs) => {
+    const client = volumeWith({ b1: {}, b2: {} }, { role, disk: 'Diskless' })
+    const known = snapshotOf(client)
+    const shown = known.shown.map((one) => ({ ...one, connections: one.connections.map((end) => ({ ...end, allowRemoteRead: true })) }))
+    const snapshot = { ...known, shown, readAtMs: 1_000, cutAtMs: new Map([['b2', atMs]]) }
+    return nextStep({ ...facts, shown: shown[0] }, snapshot, client).command?.kind === 'reads-off'
+  }
+  expect([isTurnedOff('Primary', 1_001), isTurnedOff('Primary', 999), isTurnedOff('Secondary', 1_001)]).toEqual([false, true, true])
+})
+
 test('turning auto-promote on and another command take turns while either fails', () => {
   const unlocked = beforeCommand(kept, { kind: 'unlock', resource: 'vm-03', peer: 'b2', peerNodeId: 2 })
   const facts = planFactsOf(first, { ...kept, ...unlocked, isPromoteOff: true })

@@ -40,7 +40,7 @@ export function nextStep(facts: PlanFacts, snapshot: KnownDrbd, resource: Resour
   const isFenced = fencedNodes(membership).includes(state.self.node)
   const step = isFenced ? planLoser(connectionView(facts, membership, resource)) : planUnfenced(facts, membership, resource, snapshot)
   const view = repairView(facts, membership, resource)
-  const reads = planReads(view, step.kind === 'run' && step.command.kind === 'resume-io')
+  const reads = planReads(view, step.kind === 'run' && step.command.kind === 'resume-io', mayHaveLost(resource, snapshot))
   const admitted = step.kind === 'run' && step.command.kind === 'connect' ? step.command.peer : undefined
   const isReturning = (peer: string): boolean =>
     saved.touched.has(peer) && (saved.unlocked.has(peer) || state.epoch.fences.has(peer as NodeId))

@@ -244,8 +244,11 @@ function awaitsSoundReplica(view: RepairView): boolean {
   return resource.role !== 'Primary' && resource.connections.some((one) => isAwaited(one) && isSound(one))
 }
 
-/** It precedes every other step, so the writer can read its last replica before it is thawed. */
-export function planReads(view: RepairView, isAboutToThaw: boolean): Run | undefined {
+/**
+ * It precedes every other step, so the writer can read its last replica before it is thawed.
+ * @param mayHaveLost an event shows the loss of a replica that the reading still has, so any other may be the last one
+ */
+export function planReads(view: RepairView, isAboutToThaw: boolean, mayHaveLost = false): Run | undefined {
   const { resource, shown, suspects, unread, late } = view
   if (suspects.size + unread.size + late.size === 0) return undefined
   // A command that meets LINSTOR's removal of the resource can hang.
@@ -262,8 +265,9 @@ export function planReads(view: RepairView, isAboutToThaw: boolean): Run | undef
     const isOffWhileFrozen = unread.has(peer) || (isWaiting && canStopReads(shown, connection) && !mayBeNeeded)
     const isWorse = unread.has(peer) && suspects.get(peer) === 'full' && readsUnmarkedSuspect(view)
     const isUnwanted = isSuspectPeer(view, peer) && (mayStop || isWorse || (isOffWhileFrozen && mayStayOff))
+    const mayBeLast = mayHaveLost && resource.role === 'Primary' && isConnectedUpToDate(connection)
     // LINSTOR's adjust turns reads on again.
-    if (isUnwanted && optionsOf(shown, connection)?.allowRemoteRead === true)
+    if (isUnwanted && !mayBeLast && optionsOf(shown, connection)?.allowRemoteRead === true)
       return { kind: 'run', command: { kind: 'reads-off', ...target }, why: `the replica on ${peer} may lack writes` }
     if (!isUnwanted && unread.has(peer))
       return { kind: 'run', command: { kind: 'reads-on', ...target }, why: `the replica on ${peer} may be read again` }
