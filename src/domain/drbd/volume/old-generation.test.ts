@@ -126,6 +126,13 @@ test('a running writer reads a replica only once the other reports no mark, thre
   expect([isLate({}, 3_999), isLate({}, 4_000, { repair: { hasMarks: true } }), isLate({}, 4_000)]).toEqual([true, true, false])
 })
 
+test('a running writer keeps reading a resync target whose agent uses an older format', () => {
+  const writer = volumeWith({ a1: {}, b1: { peerDiskState: 'Inconsistent' } }, { role: 'Primary', disk: 'Diskless' })
+  const { reportOf } = repairReading('a2', writer, { said: { b1: { repair: undefined } } })
+  const isLate = (hasLostAll) => lateReplicas({ mirrors: { peers: ['a1'], hasLostAll } }, writer, reportOf).has('b1')
+  expect([false, true].map(isLate)).toEqual([false, true])
+})
+
 test('a running writer accuses an unfenced resync target that reports an UpToDate disk after its loss', () => {
   const accused = (b1: Said[string], { lostAtMs = -1, isFenced = false, isFrozen = false } = {}) => {
     const writer = volumeWith({ a1: {}, b1: { ...AWAY, peerDiskState: 'Inconsistent' } }, { role: 'Primary', disk: 'Diskless', isFrozen })

@@ -196,7 +196,9 @@ export function lateReplicas(
     isConnectedUpToDate(one) && !unread.has(one.peer) && reportOf(one.peer)?.ends[0]?.isOwnUpToDate === true
   const rising = connections.some(isGood) ? connections.filter(mayRise).map(({ peer }) => peer) : []
   const hasDiskNow = (peer: string): boolean => reportOf(peer) !== undefined && reportOf(peer)?.ends[0]?.isDetached !== true
-  const replicas = connections.filter((one) => !isDisklessPeer(one)).map(({ peer }) => peer)
+  // Without a replica to read, the loss of the source starts no generation. Older formats cannot repair that.
+  const mayWait = (peer: string): boolean => mirrors.hasLostAll || reportOf(peer)?.ends[0]?.repair !== undefined
+  const replicas = connections.filter((one) => !isDisklessPeer(one) && mayWait(one.peer)).map(({ peer }) => peer)
   const behind = replicas.filter((peer) => !mirrors.peers.includes(peer) && hasDiskNow(peer))
   const settledAtMs = (mirrors.changedAtMs ?? -Infinity) + SUSPICION_SETTLE_MS
   const mayHaveMarks = (report: PeerReport | undefined, peer: string): boolean =>

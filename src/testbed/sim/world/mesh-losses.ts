@@ -85,7 +85,7 @@ export function loseEnd(mesh: Mesh, side: MeshSide, end: MeshEnd, events: Pick<M
   const isUnread = ({ disk, node }: MeshSide): boolean => disk === 'UpToDate' && endTo(side, node)?.isUnread === true
   const isOlderDrbd = mesh.hasReconnectRaces === true && mesh.hasNewHandshake !== true
   const hasOnlyUnread = isOlderDrbd && feedOf(mesh, side) === undefined && linkedPeers(mesh, side).some(isUnread)
-  if (side.isPrimary && isOfReplica && hasOnlyUnread) side.leftOut = [...(side.leftOut ?? []), end.peer]
+  if (side.isPrimary && isOfReplica && hasOnlyUnread) side.newGeneration ??= 'cancelled'
   if (side.isPrimary && isOfReplica) for (const other of mesh.sides) if (other !== side && other.isPrimary) other.mayMissGeneration = true
   if (!side.isPrimary || !end.isLocked || end.isPeerOutdated) return
   const hasOther = !hasOnlyUnread && side.ends.some((one) => one.connection === 'Connected' && looksUpToDate(meshSideOn(mesh, one.peer)))
