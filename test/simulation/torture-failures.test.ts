@@ -595,12 +595,12 @@ test('a writer that has lost a resync target is suspended only when it notices t
 })
 
 /** The resync of b1 has just ended. */
-async function afterResync(lateGenerationShare: number, during = (_: Site) => {}): Promise<Site> {
+async function afterResync(lateGenerationShare: number, during?: (site: Site) => void): Promise<Site> {
   const site = await siteOf({ volumes: [{ home: 'a2', replicas: ['a1', 'b1'] }], fullCopyMs: 10_000 })
   site.world.lateGenerationShare = lateGenerationShare
   replaceDisk(site, 'b1', 5_000)
   await site.wait(3_000)
-  during(site)
+  during?.(site)
   await site.wait(2_500)
   expect(meshSideOn(site.world.volumes[0] as Mesh, B1)?.resyncs).toBeGreaterThan(0)
   site.world.lateGenerationShare = 0
