@@ -42,6 +42,14 @@ test.each([
   expect(signalsIn(...drbdFixture(`${name}.events2`).trim().split('\n'))).toBe(count)
 })
 
+test.each([
+  ['overwritten-and-erased', 1],
+  ['overwritten-and-marked', 0],
+  ['overwritten-to-the-end', 0],
+])('the recording %s of DRBD 9.3.5 raises %i signals', (name, count) => {
+  expect(signalsIn(...drbdFixture(`${name}.events2`).trim().split('\n'))).toBe(count)
+})
+
 test('marks count as erased even if the source provides more than were left, unless it marks every block', () => {
   const after = (markedKib: number) => signalsIn(...resyncing, a1('Off', 100), a1('WFBitMapT', 4), a1('SyncTarget', markedKib))
   expect([after(2000), after(4096)]).toEqual([1, 0])

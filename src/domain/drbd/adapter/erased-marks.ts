@@ -15,15 +15,26 @@ interface Source {
   marks: 'intact' | 'erased' | 'used'
   /** A Primary has connected since the last statistics. DRBD then repeats the handshake, even during a resync. */
   hasNewWriter: boolean
+  /** An older replica has begun to overwrite the disk. DRBD marks those blocks for this source, but no event shows that. */
+  hasUnseenMarks: boolean
 }
 
-const UNSEEN: Source = { disk: 'DUnknown', replication: 'Off', markedKib: 0, receivedKib: 0, marks: 'intact', hasNewWriter: false }
+const UNSEEN: Source = {
+  disk: 'DUnknown',
+  replication: 'Off',
+  markedKib: 0,
+  receivedKib: 0,
+  marks: 'intact',
+  hasNewWriter: false,
+  hasUnseenMarks: false,
+}
 
 /** If such a source replaces the marks, it can provide those of the blocks that it lacks itself. */
 const isIncompleteInHandshake = ({ disk, replication }: Source): boolean => disk === 'Inconsistent' && replication === 'WFBitMapT'
 
 /** The VM's writes clear marks too, and so does a resync of unallocated blocks. A wrong guess costs a full copy. */
 function isErased(before: Source, now: Source): boolean {
+  if (before.hasUnseenMarks && now.replication === 'WFBitMapT' && now.markedKib === 0) return true
   if (now.markedKib >= before.markedKib / 2) return false
   const isReceived = now.receivedKib - before.receivedKib >= 0.9 * (before.markedKib - now.markedKib)
   return !isTarget(before.replication) || (before.hasNewWriter && !isReceived)
@@ -55,6 +66,7 @@ export class ErasedMarks {
       receivedKib: Number(fields.get('received') ?? before.receivedKib),
       marks: before.marks,
       hasNewWriter: before.hasNewWriter && !fields.has('out-of-sync'),
+      hasUnseenMarks: before.hasUnseenMarks && !isTarget(fields.get('replication')),
     }
     this.#sources.set(peerNodeId, now)
     // An earlier process may have seen the resync begin.
@@ -66,6 +78,8 @@ export class ErasedMarks {
     if (hasBegun && now.markedKib > 0) this.#resync = 'unfinished'
     if (now.marks === 'erased' && now.replication === 'SyncTarget') now.marks = 'used'
     const all = [...this.#sources.values()]
+    if (hasBegun && now.markedKib > 0 && (now.disk === 'Outdated' || now.disk === 'Consistent'))
+      for (const one of all) one.hasUnseenMarks ||= one.disk === 'UpToDate' && one.replication === 'Established'
     const hasEnded = before.replication === 'SyncTarget' && now.replication === 'Established' && now.markedKib === 0
     // The end of one resync can clear the marks for the other source.
     const isSpoiled = all.some(({ marks, replication }) => marks === 'used' && replication === 'Established')
@@ -77,6 +91,6 @@ export class ErasedMarks {
 
   #finish(): void {
     this.#resync = 'finished'
-    for (const source of this.#sources.values()) source.marks = 'intact'
+    for (const source of this.#sources.values()) Object.assign(source, { marks: 'intact', hasUnseenMarks: false })
   }
 }
