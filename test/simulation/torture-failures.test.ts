@@ -669,3 +669,31 @@ test('a returning suspect that is sent the marks of its own gap does not accuse 
   await site.wait(30_000)
   expect([before, site.suspects, hasGap(suspect), site.harm([]).violations]).toEqual([['vm0 on b1'], [], false, []])
 })
+
+test.each([
+  ['gets a full copy if that one left later, as does that one', 40_000, 2],
+  ['needs no copy if both left together', 0, 0],
+])('a replica that is resynced before it reaches the writer, and then meets an older one, %s', async (_, apartMs, copies) => {
+  const site = await siteOf({ volumes: [{ home: 'b2', replicas: ['a1', 'a2', 'b1'] }], resyncMs: [500, 500], fullCopyMs: 10_000 })
+  site.world.lateGenerationShare = 0
+  const volume = site.world.volumes[0] as Mesh
+  const target = meshSideOn(volume, A2) as MeshSide
+  site.apply({ kind: 'power-off', target: 'a2' })
+  await site.wait(apartMs)
+  site.apply({ kind: 'power-off', target: 'a1' })
+  await site.wait(30_000)
+  await cutStorage(site, 'a', 'b2', 0)
+  await cutStorage(site, 'a1', 'b1', 0)
+  site.apply({ kind: 'power-on', target: 'a2' })
+  await site.waitUntil(() => target.resyncs > 0, 60_000)
+  site.apply({ kind: 'unfence', target: 'a2' })
+  await site.wait(2_000)
+  site.apply({ kind: 'power-on', target: 'a1' })
+  await site.waitUntil(() => endTo(target, A1)?.connection === 'Connected', 60_000)
+  const hasMet = target.resyncs > 0 && endTo(target, A1)?.connection === 'Connected'
+  site.apply({ kind: 'heal' })
+  await site.wait(90_000)
+  const hasAnyGap = volume.sides.some((side) => side.part === 'replica' && hasGap(side))
+  expect([hasMet, site.world.counts.get('drbd copy-all') ?? 0]).toEqual([true, copies])
+  expect([hasAnyGap, site.suspects, site.harm([]).violations]).toEqual([false, [], []])
+})

@@ -84,6 +84,7 @@ export function reviewDisk(mesh: Mesh, side: MeshSide, events: MeshEvents): void
   if (side.isTakenForNewest === true && side.missesNextWrite !== true && before === 'UpToDate') overwriteOthers(mesh, side)
   changeDisk(mesh, side, events)
   if (side.disk !== before) mesh.changes += 1
+  if (side.disk === 'UpToDate') side.formerClaim = undefined
   if (before === 'Outdated' && side.disk === 'UpToDate') announceRise(mesh, side)
 }
 
@@ -107,6 +108,13 @@ function copyMarked(side: MeshSide, source: MeshSide): void {
   side.syncSource = undefined
   side.resyncsFrom = undefined
   side.overlapsSinceMs = undefined
+}
+
+/** Seen on DRBD 9.3.3 and 9.3.5: two replicas that are apart forget their marks for each other once a third has resynced both. */
+function forgetMarks(mesh: Mesh, target: MeshSide, source: MeshSide): void {
+  const apart = linkedPeers(mesh, source).filter((one) => one !== target && !linkedPeers(mesh, target).includes(one))
+  for (const other of apart.filter(({ disk, node }) => disk === 'UpToDate' && endTo(source, node)?.marks === 0))
+    for (const end of [endTo(target, other.node), endTo(other, target.node)]) if (end) end.marks = end.staleMarks = 0
 }
 
 /** `pause-sync` at either end stops resyncs in both directions. */
@@ -155,6 +163,7 @@ function changeDisk(mesh: Mesh, side: MeshSide, events: MeshEvents): void {
     const isBusy = (one: MeshSide): boolean => one.isPrimary && one.disk === 'Diskless' && !one.isFrozen && !one.isHanging
     if (side.claim !== source.claim && linkedPeers(mesh, side).some(isBusy) && events.isGenerationLate())
       Object.assign(side, { missesNextWrite: true, holdsNextWrite: false })
+    side.formerClaim = isOutOfReach(mesh, side) ? side.claim : undefined
     copyMarked(side, source)
     // Seen on DRBD 9.3.3: a target that has lost a diskless writer marks that writer's last blocks, and fetches them from its source.
     const hasLostWriter = mesh.sides.some((one) => one.isFrozen && one.part !== 'replica' && !linkedPeers(mesh, side).includes(one))
@@ -164,6 +173,7 @@ function changeDisk(mesh: Mesh, side: MeshSide, events: MeshEvents): void {
     side.disk = 'UpToDate'
     // LINSTOR gives a volume's first replica a bitmap UUID for itself, so DRBD takes that resync for unfinished.
     if (back && mesh.hasReconnectRaces === true) back.hasStaleUuid = side === mesh.sides[0]
+    forgetMarks(mesh, side, source)
     // Its history now differs from that of its other peers, so they must reconnect.
     for (const peer of linkedPeers(mesh, side)) {
       const ends = [endTo(side, peer.node), endTo(peer, side.node)]

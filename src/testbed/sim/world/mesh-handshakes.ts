@@ -43,6 +43,7 @@ export function meet(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): 
     return
   }
   if (passesOnOldGeneration(mesh, a, b) || passesOnOldGeneration(mesh, b, a)) return
+  for (const side of [a, b]) undoResync(mesh, side, side === a ? b : a, events)
   const isOfDisks = a.disk !== 'Diskless' && b.disk !== 'Diskless'
   if (isOfDisks ? !joinDisks(mesh, a, b, events) : !fits(mesh, a, b) || !fits(mesh, b, a)) return
   mesh.changes += 1
@@ -122,10 +123,23 @@ function takeOldSource(mesh: Mesh, target: MeshSide, peer: MeshSide, { nowMs }: 
   if (mesh.hasReconnectRaces !== true || target.disk !== 'Inconsistent' || !end) return
   for (const one of peer.isPrimary ? oldSources(mesh, target) : []) Object.assign(one, { isOldSource: false, keepsTurn: true })
   const isPaused = hasNewerPeer(mesh, target) && resyncSources(mesh, target).length === 0
-  end.isOldSource = isPaused && (peer.disk === 'Consistent' || peer.disk === 'Outdated') && peer.claim === target.claim
+  end.isOldSource = isPaused && isStale(peer) && peer.claim === target.claim
   if (!end.isOldSource) return
   peer.disk = 'Outdated'
   if (linkedPeers(mesh, target).some(({ isPrimary }) => isPrimary)) Object.assign(target, { isCutShort: true, missedAtMs: nowMs })
+}
+
+/**
+ * Seen on DRBD 9.3.5: a replica that is newer than the target's former generation overwrites what that has just received. The writer's
+ * handshake aborts that, and can erase the marks of those blocks.
+ */
+function undoResync(mesh: Mesh, target: MeshSide, peer: MeshSide, { nowMs }: MeshEvents): void {
+  const { formerClaim } = target
+  if (mesh.hasReconnectRaces !== true || !formerClaim || target.disk !== 'Outdated' || !isStale(peer)) return
+  const source = resyncSources(mesh, target)[0]
+  if (!source || contains(formerClaim, peer.claim) || contains(peer.claim, target.claim)) return
+  Object.assign(target, { disk: 'Inconsistent', head: peer.head, missedAtMs: nowMs })
+  eraseMarks(mesh, target, source, nowMs)
 }
 
 export const oldSources = (mesh: Mesh, target: MeshSide): readonly MeshEnd[] =>
@@ -162,6 +176,8 @@ const isDeclined = (mesh: Mesh, side: MeshSide, peer: MeshSide): boolean =>
   side.isPrimary &&
   side.node < peer.node &&
   linkedPeers(mesh, side).some(({ isPrimary, disk }) => isPrimary && disk !== 'Diskless')
+
+const isStale = ({ disk }: MeshSide): boolean => disk === 'Consistent' || disk === 'Outdated'
 
 const isIncomplete = ({ disk }: MeshSide): boolean => disk === 'Inconsistent' || disk === 'Diskless'
 

@@ -138,6 +138,8 @@ export interface MeshSide {
   hasUndoneWrite?: boolean
   /** Its resync will end without some blocks, which nothing marks. */
   isCutShort?: boolean
+  /** Its resync has ended before it reached the writer, so it still shows this data generation. */
+  formerClaim?: Write | undefined
   /** Its next resync copies every block. */
   isCopyDue?: boolean
   /** That is because it got a new disk while a peer was Primary. */
