@@ -50,6 +50,13 @@ test.each([
   expect(signalsIn(...drbdFixture(`${name}.events2`).trim().split('\n'))).toBe(count)
 })
 
+test('the marks of blocks that an older replica has overwritten count as erased if a handshake shows less than half of them', () => {
+  const resynced = [...resyncing, `${a1('Established', 0, 3000)} peer-disk:UpToDate`, `${b2('SyncTarget', 3000)} peer-disk:Outdated`]
+  const after = (markedKib: number, sentKib: number) =>
+    signalsIn(...resynced, a1('WFBitMapT', markedKib, 3000), b2('Established', 3000 - sentKib, sentKib), a1('SyncTarget', 400, 3000))
+  expect([after(0, 32), after(4, 32), after(0, 3000), after(28, 32), after(0, 0)]).toEqual([1, 1, 1, 0, 0])
+})
+
 test('marks count as erased even if the source provides more than were left, unless it marks every block', () => {
   const after = (markedKib: number) => signalsIn(...resyncing, a1('Off', 100), a1('WFBitMapT', 4), a1('SyncTarget', markedKib))
   expect([after(2000), after(4096)]).toEqual([1, 0])

@@ -15,26 +15,19 @@ interface Source {
   marks: 'intact' | 'erased' | 'used'
   /** A Primary has connected since the last statistics. DRBD then repeats the handshake, even during a resync. */
   hasNewWriter: boolean
-  /** An older replica has begun to overwrite the disk. DRBD marks those blocks for this source, but no event shows that. */
-  hasUnseenMarks: boolean
+  /** What an older replica has overwritten. DRBD marks that for this source, but only the next handshake shows those marks. */
+  overwritten?: { kib: number; markedKib?: number } | undefined
 }
 
-const UNSEEN: Source = {
-  disk: 'DUnknown',
-  replication: 'Off',
-  markedKib: 0,
-  receivedKib: 0,
-  marks: 'intact',
-  hasNewWriter: false,
-  hasUnseenMarks: false,
-}
+const UNSEEN: Source = { disk: 'DUnknown', replication: 'Off', markedKib: 0, receivedKib: 0, marks: 'intact', hasNewWriter: false }
 
 /** If such a source replaces the marks, it can provide those of the blocks that it lacks itself. */
 const isIncompleteInHandshake = ({ disk, replication }: Source): boolean => disk === 'Inconsistent' && replication === 'WFBitMapT'
 
+const isOlder = ({ disk }: Source): boolean => disk === 'Outdated' || disk === 'Consistent'
+
 /** The VM's writes clear marks too, and so does a resync of unallocated blocks. A wrong guess costs a full copy. */
 function isErased(before: Source, now: Source): boolean {
-  if (before.hasUnseenMarks && now.replication === 'WFBitMapT' && now.markedKib === 0) return true
   if (now.markedKib >= before.markedKib / 2) return false
   const isReceived = now.receivedKib - before.receivedKib >= 0.9 * (before.markedKib - now.markedKib)
   return !isTarget(before.replication) || (before.hasNewWriter && !isReceived)
@@ -66,7 +59,7 @@ export class ErasedMarks {
       receivedKib: Number(fields.get('received') ?? before.receivedKib),
       marks: before.marks,
       hasNewWriter: before.hasNewWriter && !fields.has('out-of-sync'),
-      hasUnseenMarks: before.hasUnseenMarks && !isTarget(fields.get('replication')),
+      overwritten: fields.get('replication') === 'Off' ? undefined : before.overwritten,
     }
     this.#sources.set(peerNodeId, now)
     // An earlier process may have seen the resync begin.
@@ -76,21 +69,33 @@ export class ErasedMarks {
     else if (isNeeded && now.marks === 'intact' && isErased(before, now)) now.marks = 'erased'
     const hasBegun = isTarget(now.replication) && (this.#resync === 'new' || !isTarget(before.replication))
     if (hasBegun && now.markedKib > 0) this.#resync = 'unfinished'
+    this.#followOverwrites(before, now)
     if (now.marks === 'erased' && now.replication === 'SyncTarget') now.marks = 'used'
     const all = [...this.#sources.values()]
-    if (hasBegun && now.markedKib > 0 && (now.disk === 'Outdated' || now.disk === 'Consistent'))
-      for (const one of all) one.hasUnseenMarks ||= one.disk === 'UpToDate' && one.replication === 'Established'
     const hasEnded = before.replication === 'SyncTarget' && now.replication === 'Established' && now.markedKib === 0
     // The end of one resync can clear the marks for the other source.
     const isSpoiled = all.some(({ marks, replication }) => marks === 'used' && replication === 'Established')
-    if (hasEnded && !isSpoiled) this.#finish()
+    const isUndone = isOlder(now) && all.some(({ marks, overwritten }) => marks === 'erased' && overwritten !== undefined)
+    if (hasEnded && !isSpoiled && !isUndone) this.#finish()
     const isCutShort = all.some(({ marks }) => marks === 'used') && !all.some((one) => one.marks === 'intact' && isTarget(one.replication))
     if (isCutShort) this.#finish()
     return isCutShort
   }
 
+  #followOverwrites(before: Source, now: Source): void {
+    if (now.overwritten && now.replication === 'WFBitMapT') now.overwritten.markedKib ??= now.markedKib
+    if (!isOlder(now) || ![before, now].some(({ replication }) => isTarget(replication))) return
+    for (const source of this.#sources.values()) {
+      if (source.disk === 'UpToDate' && source.replication === 'Established') source.overwritten ??= { kib: 0 }
+      const { overwritten } = source
+      if (overwritten === undefined) continue
+      if (isTarget(before.replication)) overwritten.kib += now.receivedKib - before.receivedKib
+      if ((overwritten.markedKib ?? Infinity) < overwritten.kib / 2 && source.marks === 'intact') source.marks = 'erased'
+    }
+  }
+
   #finish(): void {
     this.#resync = 'finished'
-    for (const source of this.#sources.values()) Object.assign(source, { marks: 'intact', hasUnseenMarks: false })
+    for (const source of this.#sources.values()) Object.assign(source, { marks: 'intact', overwritten: undefined })
   }
 }
