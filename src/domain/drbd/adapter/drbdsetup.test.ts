@@ -271,21 +271,25 @@ fi`,
     expect(seen).not.toContain('Connected 1')
   })
 
-  test('thaws no writer if a replica has closed its connection since the last reading', async () => {
+  test.each([
+    ['thaws no writer', { kind: 'resume-io', minor: 1000 }, 'resume-io'],
+    ['turns off no reads of a writer', { kind: 'reads-off', peer: 'node-b2', peerNodeId: 2 }, 'net-options'],
+  ])('%s if a replica has closed its connection since the last reading', async (_, details, verb) => {
     const [slow, resource] = [join(folder, 'slow'), 'pvc-0f1c5a52-7a0e-4b7e-9c53-2f9d1c6a7b01']
-    program(`[ "$1" = status ] && [ -e ${slow} ] && { echo held >> ${folder}/calls; while [ -e ${slow} ]; do sleep 0.05; done; }`)
+    program(`[ "$1" = status ] && [ -e ${slow} ] && { echo held >> ${folder}/calls; while [ -e ${slow} ]; do sleep 0.05; done; }
+      [ "$1" = status ] && exec sed '0,/Secondary/s//Primary/' ${fixtures}/healthy.status-9.22.txt`)
     const drbd = drbdWith({ timeoutMs: 60_000 })
     await until(() => expect(calls().filter((call) => call.startsWith('status')).length).toBeGreaterThan(1))
     await drbd.refresh()
     put('slow', '')
     put('more', `2026-11-23T06:32:40.1+00:00 change connection name:${resource} peer-node-id:1 connection:BrokenPipe role:Unknown\n`)
     await until(() => expect(calls()).toContain('held'))
-    const thaw = { kind: 'resume-io', resource, minor: 1000 } as const
-    const early = drbd.execute(thaw)
+    const command = { resource, ...details }
+    const early = drbd.execute(command)
     rmSync(slow)
     expect(await early).toMatchObject({ exitCode: undefined, message: 'not run: a replica was lost after the last reading' })
-    expect(await drbd.execute(thaw)).toMatchObject({ exitCode: 0 })
-    expect(calls().filter((call) => call.startsWith('resume-io'))).toHaveLength(1)
+    expect(await drbd.execute(command)).toMatchObject({ exitCode: 0 })
+    expect(calls().filter((call) => call.startsWith(verb))).toHaveLength(1)
   })
 
   test('is read again even if events2 is silent', async () => {

@@ -190,8 +190,9 @@ export class LocalDrbd implements Drbd {
     if (!exists(procDrbd)) throw new Error(`not run: ${procDrbd} is absent, so the DRBD module is not loaded`)
     const known = this.#current.kind === 'known' ? this.#current : undefined
     const resource = named(known?.resources ?? [], command.resource)
-    // DRBD would thaw the writer without that replica.
-    if (command.kind === 'resume-io' && resource && this.#follower.counters.hasLostReplica(resource))
+    // DRBD would thaw the writer without that replica, or fail its reads.
+    const needsReplicas = command.kind === 'resume-io' || (command.kind === 'reads-off' && resource?.role === 'Primary')
+    if (needsReplicas && resource && this.#follower.counters.hasLostReplica(resource))
       throw new Error('not run: a replica was lost after the last reading')
     const { exitCode, stdout, stderr } = await this.#runner.run(command, named(known?.shown ?? [], command.resource))
     return { exitCode, message: (stderr || stdout).trim().slice(0, 1000) }

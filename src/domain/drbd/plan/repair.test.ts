@@ -188,6 +188,8 @@ describe('the diskless writer', () => {
     const justLost = { mirrors: ['a1'], mayThawAgain: true }
     const bothAway = volumeWith({ a1: AWAY, b1: AWAY }, { role: 'Primary', disk: 'Diskless', isFrozen: true })
     expect([reads(writer(AWAY, true), justLost), reads(bothAway, justLost)]).toEqual([undefined, 'reads-off'])
+    // The agent has saved a command that the adapter then refused.
+    expect(reads(writer(AWAY, true), { ...justLost, unread: new Set(['b1']) })).toBeUndefined()
   })
 
   test.each<[string, Partial<StorageEntry>, string | undefined]>([

@@ -261,11 +261,11 @@ export function planReads(view: RepairView, isAboutToThaw: boolean, mayHaveLost 
   for (const connection of resource.connections) {
     const { peer, peerNodeId } = connection
     const target = { resource: resource.name, peer, peerNodeId }
-    const mayBeNeeded = view.mayThawAgain && isConnectedUpToDate(connection)
-    const isOffWhileFrozen = unread.has(peer) || (isWaiting && canStopReads(shown, connection) && !mayBeNeeded)
+    const isOffWhileFrozen = unread.has(peer) || (isWaiting && canStopReads(shown, connection))
     const isWorse = unread.has(peer) && suspects.get(peer) === 'full' && readsUnmarkedSuspect(view)
     const isUnwanted = isSuspectPeer(view, peer) && (mayStop || isWorse || (isOffWhileFrozen && mayStayOff))
-    const mayBeLast = mayHaveLost && resource.role === 'Primary' && isConnectedUpToDate(connection)
+    const mayThaw = (mayHaveLost && resource.role === 'Primary') || (view.mayThawAgain && !mayStop && !isWorse)
+    const mayBeLast = mayThaw && isConnectedUpToDate(connection)
     // LINSTOR's adjust turns reads on again.
     if (isUnwanted && !mayBeLast && optionsOf(shown, connection)?.allowRemoteRead === true)
       return { kind: 'run', command: { kind: 'reads-off', ...target }, why: `the replica on ${peer} may lack writes` }
