@@ -36,6 +36,8 @@ export interface ShownResource {
   readonly quorum: string | undefined
   /** `suspend-io` or `io-error`. It matters even with quorum off (../volume/kept-generation.ts). */
   readonly onNoQuorum?: string | undefined
+  /** `suspend-io` or `io-error`. */
+  readonly onNoDataAccessible?: string | undefined
   readonly autoPromote?: boolean
   /** `read-balancing` is `prefer-remote` for each local disk. Absent without a disk. */
   readonly prefersRemote?: boolean
@@ -53,6 +55,7 @@ export function parseShow(text: string): readonly ShownResource[] {
       onSuspendedPrimaryOutdated: options && optionalText(options, 'on-suspended-primary-outdated'),
       quorum: options && optionalText(options, 'quorum'),
       onNoQuorum: options && optionalText(options, 'on-no-quorum'),
+      onNoDataAccessible: options && optionalText(options, 'on-no-data-accessible'),
       ...(options?.has('auto-promote') === true && { autoPromote: options.boolean('auto-promote') }),
       ...readBalancing(json.has('_this_host') ? json.object('_this_host').objects('volumes') : []),
       connections: connections.toSorted((a, b) => a.peerNodeId - b.peerNodeId),

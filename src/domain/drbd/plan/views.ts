@@ -298,7 +298,7 @@ export function repairView(facts: PlanFacts, membership: Membership, resource: R
     unread: saved.unread ?? NOBODY,
     paused: saved.paused ?? NOBODY,
     mirrors: saved.mirrors?.peers,
-    late: lateReplicas(saved, resource, (peer) => timedReportOn(facts, membership, resource.name, peer)),
+    late: lateReplicas(saved, resource, (peer) => timedReportOn(facts, membership, resource.name, peer), facts.shown),
   }
 }
 

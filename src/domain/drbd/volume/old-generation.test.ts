@@ -133,6 +133,23 @@ test('a running writer keeps reading a resync target whose agent uses an older f
   expect([false, true].map(isLate)).toEqual([false, true])
 })
 
+test('a running writer keeps reading a resync target if the loss of the source would fail its requests', () => {
+  const writer = volumeWith({ a1: {}, b1: { peerDiskState: 'Inconsistent' } }, { role: 'Primary', disk: 'Diskless' })
+  const { reportOf } = repairReading('a2', writer, { said: { b1: {} } })
+  const isLate = (onNoDataAccessible) =>
+    lateReplicas({ mirrors: { peers: ['a1'], hasLostAll: false } }, writer, reportOf, { onNoDataAccessible }).has('b1')
+  expect(['io-error', 'suspend-io'].map(isLate)).toEqual([false, true])
+})
+
+test('a writer does not wait for a resynced replica once the disk of its source has failed', () => {
+  const isLate = (a1: End, hasLostAll = false) => {
+    const writer = volumeWith({ a1, b1: {} }, { role: 'Primary', disk: 'Diskless' })
+    const { reportOf } = repairReading('a2', writer, { said: { b1: {} } })
+    return lateReplicas({ mirrors: { peers: ['a1'], hasLostAll } }, writer, reportOf).has('b1')
+  }
+  expect([isLate({ peerDiskState: 'Diskless' }), isLate(AWAY), isLate({ peerDiskState: 'Diskless' }, true)]).toEqual([false, true, true])
+})
+
 test('a running writer accuses an unfenced resync target that reports an UpToDate disk after its loss', () => {
   const accused = (b1: Said[string], { lostAtMs = -1, isFenced = false, isFrozen = false } = {}) => {
     const writer = volumeWith({ a1: {}, b1: { ...AWAY, peerDiskState: 'Inconsistent' } }, { role: 'Primary', disk: 'Diskless', isFrozen })

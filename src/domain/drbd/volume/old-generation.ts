@@ -5,12 +5,14 @@
  * any replica since resumes in the old generation (seen on DRBD 9.3.3). A replica that is absent then looks complete at its return, and is not.
  */
 import { isCurrentReplica, type StorageEntry } from '../../../consensus/wire/storage-report.ts'
+import type { ShownResource } from '../adapter/show.ts'
 import {
   type Connection,
   connectionTo,
   hasDisk,
   isConnectedTo,
   isConnectedUpToDate,
+  isDetachedPeer,
   isDiskless,
   isDisklessPeer,
   type Resource,
@@ -184,6 +186,7 @@ export function lateReplicas(
   { mirrors, unread = new Set() }: { readonly mirrors?: Mirrors | undefined; readonly unread?: ReadonlySet<string> | undefined },
   { connections, suspended }: Resource,
   reportOf: RepairReading['reportOf'],
+  shown?: ShownResource,
 ): ReadonlySet<string> {
   if (mirrors === undefined) return new Set()
   const mayRise = ({ peer, connectionState }: Connection): boolean => {
@@ -197,7 +200,10 @@ export function lateReplicas(
   const rising = connections.some(isGood) ? connections.filter(mayRise).map(({ peer }) => peer) : []
   const hasDiskNow = (peer: string): boolean => reportOf(peer) !== undefined && reportOf(peer)?.ends[0]?.isDetached !== true
   // Without a replica to read, the loss of the source starts no generation. Older formats cannot repair that.
-  const mayWait = (peer: string): boolean => mirrors.hasLostAll || reportOf(peer)?.ends[0]?.repair !== undefined
+  // Nor does it wait if that would fail the writer's requests, or if no other disk is left to wait for.
+  const hasFailed = (peer: string): boolean => connections.some((one) => one.peer === peer && isDetachedPeer(one))
+  const canWait = shown?.onNoDataAccessible !== 'io-error' && !mirrors.peers.every(hasFailed)
+  const mayWait = (peer: string): boolean => mirrors.hasLostAll || (canWait && reportOf(peer)?.ends[0]?.repair !== undefined)
   const replicas = connections.filter((one) => !isDisklessPeer(one) && mayWait(one.peer)).map(({ peer }) => peer)
   const behind = replicas.filter((peer) => !mirrors.peers.includes(peer) && hasDiskNow(peer))
   const settledAtMs = (mirrors.changedAtMs ?? -Infinity) + SUSPICION_SETTLE_MS
