@@ -61,6 +61,10 @@ describe('a suspect replica', () => {
     expect([...heldPeers({ ...suspect, isSuspect: false })]).toEqual(['a1'])
   })
 
+  test('keeps it out for stale marks too, because DRBD cannot tell them from others', () => {
+    expect([...heldPeers({ ...suspect, resource: cutOff(), staleMarks: new Map([['a1', 8]]) })]).toEqual(['a2', 'a1'])
+  })
+
   test.each([
     ['a1', 'a2'],
     ['a2', 'a1'],

@@ -49,6 +49,7 @@ import { isConfirmed, lostAtMsOf, type ReplicaMemory } from '../volume/memory.ts
 import { isWriting } from '../volume/old-generation.ts'
 import type { Refusals } from '../volume/refusals.ts'
 import type { SavedVolume } from '../volume/saved-volume.ts'
+import type { StaleMarks } from '../volume/stale-marks.ts'
 import type { PeerReport } from '../volume/suspicion.ts'
 
 export interface HoldFacts {
@@ -69,6 +70,8 @@ export interface HoldFacts {
   /** See `nextUnsavedMarks`. */
   readonly hasUnsavedMarks?: boolean
   readonly isSuspect?: boolean
+  /** The resource does not show them. */
+  readonly staleMarks?: StaleMarks | undefined
   readonly refusals?: Refusals
   /** When this process first read DRBD. */
   readonly firstReadAtMs: number
@@ -199,14 +202,15 @@ function needsResyncFirst(facts: HoldFacts, { peer: writer }: Connection): boole
 
 /**
  * Newer DRBD resyncs the blocks that either replica has marked when the two meet. Unless only one has the writer, a suspect one can be the
- * source. Marks that are not read yet count.
+ * source. Marks that are stale or not read yet count.
  */
-function mayOverwrite({ isSuspect, version, reportOf }: HoldFacts, replicas: readonly Connection[]): boolean {
+function mayOverwrite({ isSuspect, staleMarks, version, reportOf }: HoldFacts, replicas: readonly Connection[]): boolean {
   const isAtRisk = (one: Connection): boolean => {
     const [end] = reportOf(one.peer)?.ends ?? []
     // The writer keeps out a rebooted replica until that has met this one.
     const isSound = end === undefined || (end.isOwnUpToDate && end.repair?.isUnready !== true)
-    return !isKnownBehind(one) && isSound && one.volumes.some(({ outOfSyncKib }) => outOfSyncKib !== 0)
+    const hasMarks = staleMarks?.has(one.peer) === true || one.volumes.some(({ outOfSyncKib }) => outOfSyncKib !== 0)
+    return !isKnownBehind(one) && isSound && hasMarks
   }
   const isAlone = replicas.every(({ connectionState }) => connectionState !== 'Connected')
   return isSuspect === true && hasNewHandshake(version) && isAlone && replicas.some(isAtRisk)

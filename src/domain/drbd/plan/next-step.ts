@@ -26,6 +26,7 @@ import { doubtAboutData, planPromotion, planSurvivor } from './survivor.ts'
 import { planConsistentSource, planPromotedSource } from './consistent-source.ts'
 import { isOnItsWay } from './return-order.ts'
 import { planGenerationCheck, planQuorumPolicy } from '../volume/kept-generation.ts'
+import { withoutStaleMarks } from '../volume/stale-marks.ts'
 import { judgeReplica } from '../volume/verdict.ts'
 import { leavingNodes } from '../site/reports.ts'
 import { connectionView, holdOf, mayRetry, repairView, type PlanFacts, reportOn, survivorView } from './views.ts'
@@ -88,13 +89,17 @@ export function nextStep(facts: PlanFacts, snapshot: KnownDrbd, resource: Resour
   return repair ? { ...repair, isFree: isFree(step) } : step
 }
 
-/** The connections whose traffic is blocked, so that `drbdadm adjust` cannot bring them back. It also holds 200 volumes at once. */
+/**
+ * The connections whose traffic is blocked, so that `drbdadm adjust` cannot bring them back. It also holds 200 volumes at once.
+ * @param reading as DRBD shows it. The firewall must judge it as the plan does, or each can hold a peer that the other waits for
+ */
 export function blockedConnections(
   facts: PlanFacts,
   membership: Membership,
   snapshot: KnownDrbd,
-  resource: Resource,
+  reading: Resource,
 ): readonly Connection[] {
+  const resource = withoutStaleMarks(reading, facts.saved.staleMarks)
   const expected = snapshot.cutAtMs && afterCut(resource, facts.saved.memory, snapshot.cutAtMs, readAtMsOf(snapshot, resource.name))
   const holdsOf = (one: Resource) => [heldPeers, waitingWriters, unattendedReplicas].map((rule) => holdOf(facts, membership, one, rule))
   const held = [...holdsOf(resource), ...(expected ? holdsOf(expected) : []), facts.unready]

@@ -219,6 +219,7 @@ export function holdOf(facts: PlanFacts, membership: Membership, resource: Resou
     version,
     hasUnsavedMarks: saved.unsavedMarks !== undefined,
     isSuspect: saved.suspicion !== undefined,
+    staleMarks: saved.staleMarks,
     refusals,
     firstReadAtMs,
     nowMs,
