@@ -85,6 +85,13 @@ describe('a suspect replica', () => {
     expect([...heldPeers({ ...suspect, ...change })]).toEqual(['a1'])
   })
 
+  test('keeps the writer out while it is connected only to an incomplete replica, and leaves that one connected', () => {
+    const resource = cutOff({}, { a1: MARKED, b2: { peerDiskState: 'Inconsistent' } })
+    const reportOf = reporting('a1', storageEntry('a2', { isConnected: true, isOwnUpToDate: true }))
+    const held = (change) => [...heldPeers({ ...suspect, resource, shown: snapshotOf(resource).shown[0], nowMs: 60_000, ...change })]
+    expect([held({}), held({ reportOf })]).toEqual([['a2', 'a1'], ['a2']])
+  })
+
   test('keeps the writer out before a reading has shown the marks', () => {
     const cutAtMs = new Map(['a1', 'a2'].map((peer) => [peer, 1_000]))
     const resource = afterCut(volumeWith({ a1: {}, a2: WRITER }), undefined, cutAtMs, 900)

@@ -205,15 +205,15 @@ function needsResyncFirst(facts: HoldFacts, { peer: writer }: Connection): boole
  * source. Marks that are stale or not read yet count.
  */
 function mayOverwrite({ isSuspect, staleMarks, version, reportOf }: HoldFacts, replicas: readonly Connection[]): boolean {
-  const isAtRisk = (one: Connection): boolean => {
+  const isSound = (one: Connection): boolean => {
     const [end] = reportOf(one.peer)?.ends ?? []
     // The writer keeps out a rebooted replica until that has met this one.
-    const isSound = end === undefined || (end.isOwnUpToDate && end.repair?.isUnready !== true)
-    const hasMarks = staleMarks?.has(one.peer) === true || one.volumes.some(({ outOfSyncKib }) => outOfSyncKib !== 0)
-    return !isKnownBehind(one) && isSound && hasMarks
+    return !isKnownBehind(one) && (end === undefined || (end.isOwnUpToDate && end.repair?.isUnready !== true))
   }
-  const isAlone = replicas.every(({ connectionState }) => connectionState !== 'Connected')
-  return isSuspect === true && hasNewHandshake(version) && isAlone && replicas.some(isAtRisk)
+  const hasMarks = ({ peer, volumes }: Connection): boolean =>
+    staleMarks?.has(peer) === true || volumes.some(({ outOfSyncKib }) => outOfSyncKib !== 0)
+  const sound = isSuspect === true && hasNewHandshake(version) ? replicas.filter(isSound) : []
+  return sound.every(({ connectionState }) => connectionState !== 'Connected') && sound.some(hasMarks)
 }
 
 /**
@@ -246,8 +246,9 @@ export function heldPeers(facts: HoldFacts): ReadonlySet<string> {
     // A disconnect lets the writer's connection begin anew afterwards. DRBD itself would pause for up to 13 s between two attempts.
     const back = [...waitingWriters(facts)].filter((writer) => endsSince(facts, writer, writer) !== undefined)
     const replicas = connections.filter((one) => !isDisklessPeer(one) && mayHold(facts, one) && !first.includes(one))
-    if (diskless.length > 0 && mayOverwrite(facts, replicas))
-      return namesOf([...diskless, ...replicas.filter((one) => !diskless.some(({ peer }) => hasRegained(facts, one.peer, peer)))])
+    const lacksWriter = (one: Connection): boolean =>
+      one.connectionState !== 'Connected' && !diskless.some(({ peer }) => hasRegained(facts, one.peer, peer))
+    if (diskless.length > 0 && mayOverwrite(facts, replicas)) return namesOf([...diskless, ...replicas.filter(lacksWriter)])
     const mayLeave = (one: Connection): boolean =>
       (back.length > 0 || hasWriterAlone(facts, one, diskless)) && isConnectedUpToDate(one) && isConfirmed(memory?.get(one.peer))
     const unsaved = facts.hasUnsavedMarks === true ? diskless.filter(({ connectionState }) => connectionState !== 'StandAlone') : []
