@@ -57,6 +57,15 @@ test('the marks of blocks that an older replica has overwritten count as erased 
   expect([after(0, 32), after(4, 32), after(0, 3000), after(28, 32), after(0, 0)]).toEqual([1, 1, 1, 0, 0])
 })
 
+test('those marks also count as erased if the resync from the older replica has ended before that handshake, or during it', () => {
+  const resynced = [...resyncing, `${a1('Established', 0, 3000)} peer-disk:UpToDate`, `${b2('SyncTarget', 3000)} peer-disk:Outdated`]
+  const [handshake, end] = [a1('WFBitMapT', 0, 3000), [disk('Outdated'), b2('Established', 0, 3000)]]
+  const after = (markedKib: number, ...lines: readonly string[]) =>
+    signalsIn(...resynced, ...lines, disk('Inconsistent'), a1('SyncTarget', markedKib, 3000))
+  expect([after(400, ...end, handshake), after(400, handshake, ...end), after(4096, handshake, ...end)]).toEqual([1, 1, 0])
+  expect(after(400, ...end, disk('UpToDate'), handshake)).toBe(0)
+})
+
 test('marks count as erased even if the source provides more than were left, unless it marks every block', () => {
   const after = (markedKib: number) => signalsIn(...resyncing, a1('Off', 100), a1('WFBitMapT', 4), a1('SyncTarget', markedKib))
   expect([after(2000), after(4096)]).toEqual([1, 0])

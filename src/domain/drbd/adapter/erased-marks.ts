@@ -21,6 +21,8 @@ interface Source {
 
 const UNSEEN: Source = { disk: 'DUnknown', replication: 'Off', markedKib: 0, receivedKib: 0, marks: 'intact', hasNewWriter: false }
 
+const INTACT = { marks: 'intact', overwritten: undefined } as const
+
 /** If such a source replaces the marks, it can provide those of the blocks that it lacks itself. */
 const isIncompleteInHandshake = ({ disk, replication }: Source): boolean => disk === 'Inconsistent' && replication === 'WFBitMapT'
 
@@ -41,7 +43,11 @@ export class ErasedMarks {
 
   onInconsistentDisk(): void {
     this.#resync = 'new'
-    for (const source of this.#sources.values()) if (!isIncompleteInHandshake(source)) source.marks = 'intact'
+    for (const source of this.#sources.values()) if (!isIncompleteInHandshake(source) && !source.overwritten) source.marks = 'intact'
+  }
+
+  onUpToDateDisk(): void {
+    for (const source of this.#sources.values()) source.overwritten = undefined
   }
 
   onNewWriter(): void {
@@ -65,7 +71,7 @@ export class ErasedMarks {
     // An earlier process may have seen the resync begin.
     if (this.#resync === 'new' && now.markedKib > 0 && now.markedKib < sizeKib && now.replication === 'Off') this.#resync = 'unfinished'
     const isNeeded = this.#resync === 'unfinished' || isIncompleteInHandshake(now)
-    if (now.markedKib >= sizeKib) now.marks = 'intact'
+    if (now.markedKib >= sizeKib) Object.assign(now, INTACT)
     else if (isNeeded && now.marks === 'intact' && isErased(before, now)) now.marks = 'erased'
     const hasBegun = isTarget(now.replication) && (this.#resync === 'new' || !isTarget(before.replication))
     if (hasBegun && now.markedKib > 0) this.#resync = 'unfinished'
@@ -75,7 +81,7 @@ export class ErasedMarks {
     const hasEnded = before.replication === 'SyncTarget' && now.replication === 'Established' && now.markedKib === 0
     // The end of one resync can clear the marks for the other source.
     const isSpoiled = all.some(({ marks, replication }) => marks === 'used' && replication === 'Established')
-    const isUndone = isOlder(now) && all.some(({ marks, overwritten }) => marks === 'erased' && overwritten !== undefined)
+    const isUndone = isOlder(now) && all.some(({ overwritten }) => overwritten !== undefined)
     if (hasEnded && !isSpoiled && !isUndone) this.#finish()
     const isCutShort = all.some(({ marks }) => marks === 'used') && !all.some((one) => one.marks === 'intact' && isTarget(one.replication))
     if (isCutShort) this.#finish()
@@ -84,18 +90,18 @@ export class ErasedMarks {
 
   #followOverwrites(before: Source, now: Source): void {
     if (now.overwritten && now.replication === 'WFBitMapT') now.overwritten.markedKib ??= now.markedKib
-    if (!isOlder(now) || ![before, now].some(({ replication }) => isTarget(replication))) return
+    const isOverwriting = isOlder(now) && [before, now].some(({ replication }) => isTarget(replication))
     for (const source of this.#sources.values()) {
-      if (source.disk === 'UpToDate' && source.replication === 'Established') source.overwritten ??= { kib: 0 }
+      if (isOverwriting && source.disk === 'UpToDate' && source.replication === 'Established') source.overwritten ??= { kib: 0 }
       const { overwritten } = source
       if (overwritten === undefined) continue
-      if (isTarget(before.replication)) overwritten.kib += now.receivedKib - before.receivedKib
+      if (isOverwriting && isTarget(before.replication)) overwritten.kib += now.receivedKib - before.receivedKib
       if ((overwritten.markedKib ?? Infinity) < overwritten.kib / 2 && source.marks === 'intact') source.marks = 'erased'
     }
   }
 
   #finish(): void {
     this.#resync = 'finished'
-    for (const source of this.#sources.values()) Object.assign(source, { marks: 'intact', overwritten: undefined })
+    for (const source of this.#sources.values()) Object.assign(source, INTACT)
   }
 }

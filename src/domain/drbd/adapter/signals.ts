@@ -140,6 +140,7 @@ export class SignalDetector {
     if (newPrimary && isBehind(was) && disk === 'UpToDate') this.#rise(followed, newPrimary, 'raisedOwnDisk', was)
     if (isDetaching(was, disk)) this.#signal(followed, 'disturbed')
     if (disk === 'Inconsistent' && was !== disk) marksOf(followed, fields.get('volume') ?? '').onInconsistentDisk()
+    if (disk === 'UpToDate') marksOf(followed, fields.get('volume') ?? '').onUpToDateDisk()
     if (was === 'Diskless' && disk !== undefined) {
       const peers = [...followed.peers.values()]
       followed.isAttachedInUse = peers.some(({ connection }) => connection.get('role') === 'Primary')
