@@ -92,6 +92,12 @@ describe('a suspect replica', () => {
     expect([held({}), held({ reportOf })]).toEqual([['a2', 'a1'], ['a2']])
   })
 
+  test('keeps the writer out while it is Outdated, although the other replica has that writer', () => {
+    const resource = cutOff({ disk: 'Outdated' }, { a1: MARKED })
+    const reportOf = reporting('a1', storageEntry('a2', { isConnected: true, isOwnUpToDate: true }))
+    expect([true, false].map((isSuspect) => [...heldPeers({ ...suspect, resource, reportOf, isSuspect })])).toEqual([['a2'], []])
+  })
+
   test('keeps the writer out before a reading has shown the marks', () => {
     const cutAtMs = new Map(['a1', 'a2'].map((peer) => [peer, 1_000]))
     const resource = afterCut(volumeWith({ a1: {}, a2: WRITER }), undefined, cutAtMs, 900)

@@ -241,11 +241,11 @@ export function heldPeers(facts: HoldFacts): ReadonlySet<string> {
   const diskless = writers.filter((one) => isDisklessPeer(one) || reportOf(one.peer)?.ends[0]?.isDetached === true)
   // In a migration, the diskless one of two writers is first.
   const first = diskless.length > 0 ? diskless : writers
+  const replicas = connections.filter((one) => !isDisklessPeer(one) && mayHold(facts, one) && !first.includes(one))
   if (isComplete(resource)) {
     if (first.every((one) => needsResyncFirst(facts, one))) return NOBODY
     // A disconnect lets the writer's connection begin anew afterwards. DRBD itself would pause for up to 13 s between two attempts.
     const back = [...waitingWriters(facts)].filter((writer) => endsSince(facts, writer, writer) !== undefined)
-    const replicas = connections.filter((one) => !isDisklessPeer(one) && mayHold(facts, one) && !first.includes(one))
     const lacksWriter = (one: Connection): boolean =>
       one.connectionState !== 'Connected' && !diskless.some(({ peer }) => hasRegained(facts, one.peer, peer))
     if (diskless.length > 0 && mayOverwrite(facts, replicas)) return namesOf([...diskless, ...replicas.filter(lacksWriter)])
@@ -258,6 +258,8 @@ export function heldPeers(facts: HoldFacts): ReadonlySet<string> {
       ...namesOf(replicas.filter((one) => one.connectionState !== 'Connected' || mayLeave(one))),
     ])
   }
+  // The writer's connection would make it UpToDate.
+  if (hasDisk(resource, 'Outdated') && mayOverwrite(facts, replicas)) return namesOf(diskless)
   const isServed = ({ peer: writer }: Connection): boolean => {
     const endsOf = (node: string): readonly StorageEntry[] => endsSince(facts, writer, node) ?? []
     const isLeftOut = (one: Connection): boolean =>
