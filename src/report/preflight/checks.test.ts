@@ -8,7 +8,12 @@ import { preflightChecks } from './checks.ts'
 import type { Cluster } from './cluster.ts'
 import type { DrbdResource, Linstor } from './read-linstor.ts'
 
-const frozen = { 'Net/fencing': 'resource-and-stonith', 'Net/ping-int': '1', 'Net/rr-conflict': 'retry-connect' }
+const frozen = {
+  'Net/fencing': 'resource-and-stonith',
+  'Net/ping-int': '1',
+  'Net/rr-conflict': 'retry-connect',
+  'Resource/on-no-data-accessible': 'suspend-io',
+}
 
 /** A volume with a replica in each room, and options that differ from what they should be. */
 function volume(change: Readonly<Record<string, string>> = {}, nodes: readonly string[] = ['a1', 'b1']): DrbdResource {
@@ -127,6 +132,11 @@ const spoiled: Readonly<Record<string, readonly [level: 'warn' | 'fail', change:
     'warn',
     { linstor: linstor(volume({ 'Resource/on-suspended-primary-outdated': 'force-secondary' })) },
     'pvc-1: on-suspended-primary-outdated is force-secondary',
+  ],
+  NoDataFailsIo: [
+    'warn',
+    { linstor: linstor(volume({ 'Resource/on-no-data-accessible': 'io-error' })) },
+    'pvc-1: on-no-data-accessible is not suspend-io',
   ],
   SlowReconnect: ['warn', { linstor: linstor(volume({ 'Net/ping-int': '10' })) }, 'pvc-1: ping-int is 10, better 1'],
   ResyncWithoutReplication: [

@@ -364,6 +364,17 @@ export const linstorChecks: readonly Check<Cluster>[] = [
       )
     )
   }),
+  checkEach('NoDataFailsIo', 'a VM waits if it has no replica to read', (resource, { rooms }) => {
+    const option = 'Resource/on-no-data-accessible'
+    return (
+      usesFreezeMode(resource, rooms) &&
+      resource.optionOf(option) !== 'suspend-io' &&
+      warn(
+        'on-no-data-accessible is not suspend-io: a diskless VM can get I/O errors, or read old data just after a resync',
+        setOnController(option, 'suspend-io'),
+      )
+    )
+  }),
   // LINSTOR's API does not tell the version of DRBD, so this also warns before 9.3.
   checkEach('ResyncWithoutReplication', 'DRBD replicates writes during a resync', resyncFindings),
   {

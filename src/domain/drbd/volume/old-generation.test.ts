@@ -136,9 +136,9 @@ test('a running writer keeps reading a resync target whose agent uses an older f
 test('a running writer keeps reading a resync target if the loss of the source would fail its requests', () => {
   const writer = volumeWith({ a1: {}, b1: { peerDiskState: 'Inconsistent' } }, { role: 'Primary', disk: 'Diskless' })
   const { reportOf } = repairReading('a2', writer, { said: { b1: {} } })
-  const isLate = (onNoDataAccessible) =>
-    lateReplicas({ mirrors: { peers: ['a1'], hasLostAll: false } }, writer, reportOf, { onNoDataAccessible }).has('b1')
-  expect(['io-error', 'suspend-io'].map(isLate)).toEqual([false, true])
+  const isLate = (onNoDataAccessible, peers = ['a1']) =>
+    lateReplicas({ mirrors: { peers, hasLostAll: false } }, writer, reportOf, { onNoDataAccessible }).has('b1')
+  expect([isLate('io-error'), isLate('suspend-io'), isLate('io-error', ['a1', 'b2'])]).toEqual([false, true, true])
 })
 
 test('a writer does not wait for a resynced replica once the disk of its source has failed', () => {

@@ -200,9 +200,9 @@ export function lateReplicas(
   const rising = connections.some(isGood) ? connections.filter(mayRise).map(({ peer }) => peer) : []
   const hasDiskNow = (peer: string): boolean => reportOf(peer) !== undefined && reportOf(peer)?.ends[0]?.isDetached !== true
   // Without a replica to read, the loss of the source starts no generation. Older formats cannot repair that.
-  // Nor does it wait if that would fail the writer's requests, or if no other disk is left to wait for.
+  // Nor does it wait if no other disk is left, or if the loss of the last one would fail the writer's requests.
   const hasFailed = (peer: string): boolean => connections.some((one) => one.peer === peer && isDetachedPeer(one))
-  const canWait = shown?.onNoDataAccessible !== 'io-error' && !mirrors.peers.every(hasFailed)
+  const canWait = mirrors.peers.filter((peer) => !hasFailed(peer)).length > (shown?.onNoDataAccessible === 'io-error' ? 1 : 0)
   const mayWait = (peer: string): boolean => mirrors.hasLostAll || (canWait && reportOf(peer)?.ends[0]?.repair !== undefined)
   const replicas = connections.filter((one) => !isDisklessPeer(one) && mayWait(one.peer)).map(({ peer }) => peer)
   const behind = replicas.filter((peer) => !mirrors.peers.includes(peer) && hasDiskNow(peer))
