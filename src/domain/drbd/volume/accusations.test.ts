@@ -411,3 +411,15 @@ describe('an accusation that the format cannot carry', () => {
     expect(after({}, { replicationState: 'StartingSyncS', peerDiskState: 'Consistent' })).toBeUndefined()
   })
 })
+
+test('the source of a resync that began during a reading is not accused for the marks that it has sent', () => {
+  const away = withB1({ ...AWAY, signals: { metWithoutResync: 1 } }, { signals: { last: 1 } })
+  // drbdsetup reads the disk and the connection before the handshake, and the marks after it.
+  const signals = { metWithoutResync: 1, resyncedFrom: 3 }
+  const during = withB1({ ...AWAY, replicationState: 'SyncTarget', outOfSyncKib: 100, signals }, { signals: { last: 3 } })
+  const before = next(during, { previous: away })
+  const after = (end: End, resyncs = 0) =>
+    need({ ...withB1({ signals, ...end }, { signals: { last: 4 } }), resyncs }, { previous: during }, before)
+  expect(after({}, 1)).toBeUndefined()
+  expect([after({}), after({ signals: { ...signals, metWithoutResync: 4 } }, 1)]).toEqual(['full', 'full'])
+})

@@ -22,6 +22,7 @@ import {
   connectionTo,
   hasDisk,
   isComplete,
+  isConnectedTo,
   isConnectedUpToDate,
   isDiskless,
   isDisklessPeer,
@@ -131,8 +132,7 @@ export function nextAccusations(
   for (const connection of resource.connections) {
     if (isDisklessPeer(connection)) continue
     const { peer } = connection
-    const { resyncedFrom, resyncedTo } = connection.signals ?? {}
-    const hasResynced = isResynced(connection, reading) || isNew(resyncedFrom, reading) || isNew(resyncedTo, reading)
+    const hasResynced = isResynced(connection, reading) || isSource(connection, reading) || isNew(connection.signals?.resyncedTo, reading)
     const wasAwaited = !hasResynced && before.awaitingResync?.has(peer) === true
     const wasLacking = !hasResynced && keepsUnshared && before.lackingUnshared?.has(peer) === true
     // A short resync would look like none.
@@ -278,6 +278,14 @@ const isSyncedFromHere = ({ volumes }: Connection): boolean => volumes.some(({ r
 const isResynced = (connection: Connection, { previous }: RepairReading): boolean =>
   isIncompletePeer(connection) ||
   (previous !== undefined && (connection.resyncs ?? 0) !== (connectionTo(previous, connection.peer)?.resyncs ?? 0))
+
+/** The signal of a resync can come with a reading that still shows its source as away. The counter comes with the next one. */
+function isSource({ peer, signals = {} }: Connection, reading: RepairReading): boolean {
+  const { resource, previous } = reading
+  if (isNew(signals.resyncedFrom, reading)) return true
+  const hasJustMet = previous !== undefined && !isConnectedTo(previous, peer) && isConnectedTo(resource, peer)
+  return hasJustMet && resource.resyncs !== previous.resyncs && (signals.resyncedFrom ?? 0) > (signals.metWithoutResync ?? 0)
+}
 
 /**
  * Whether DRBD has marked a write for the peer since the previous reading. A replica also marks its recent writes when it loses the writer,
