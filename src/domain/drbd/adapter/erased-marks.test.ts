@@ -66,6 +66,11 @@ test('those marks also count as erased if the resync from the older replica has 
   expect(after(400, ...end, disk('UpToDate'), handshake)).toBe(0)
 })
 
+test('a resync whose source has become Consistent overwrites nothing that an equal replica must send again', () => {
+  const lostWriter = [...resyncing, `${b2('Established', 0)} peer-disk:UpToDate`, `${a1('SyncTarget', 2000, 1000)} peer-disk:Consistent`]
+  expect(signalsIn(...lostWriter, a1('Established', 0, 3000), b2('WFBitMapT', 0), b2('SyncTarget', 20))).toBe(0)
+})
+
 test('marks count as erased even if the source provides more than were left, unless it marks every block', () => {
   const after = (markedKib: number) => signalsIn(...resyncing, a1('Off', 100), a1('WFBitMapT', 4), a1('SyncTarget', markedKib))
   expect([after(2000), after(4096)]).toEqual([1, 0])

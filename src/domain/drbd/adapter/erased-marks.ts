@@ -81,7 +81,8 @@ export class ErasedMarks {
     const hasEnded = before.replication === 'SyncTarget' && now.replication === 'Established' && now.markedKib === 0
     // The end of one resync can clear the marks for the other source.
     const isSpoiled = all.some(({ marks, replication }) => marks === 'used' && replication === 'Established')
-    const isUndone = isOlder(now) && all.some(({ overwritten }) => overwritten !== undefined)
+    // A current source is Consistent too, once it has lost its Primary.
+    const isUndone = isOlder(now) && all.some(({ marks, overwritten }) => overwritten && (marks === 'erased' || now.disk === 'Outdated'))
     if (hasEnded && !isSpoiled && !isUndone) this.#finish()
     const isCutShort = all.some(({ marks }) => marks === 'used') && !all.some((one) => one.marks === 'intact' && isTarget(one.replication))
     if (isCutShort) this.#finish()

@@ -421,5 +421,5 @@ test('the source of a resync that began during a reading is not accused for the 
   const after = (end: End, resyncs = 0) =>
     need({ ...withB1({ signals, ...end }, { signals: { last: 4 } }), resyncs }, { previous: during }, before)
   expect(after({}, 1)).toBeUndefined()
-  expect([after({}), after({ signals: { ...signals, metWithoutResync: 4 } }, 1)]).toEqual(['full', 'full'])
+  expect([after({}), after({ signals: { ...signals, metWithoutResync: 4 } }, 1), after({ losses: 1 }, 1)]).toEqual(['full', 'full', 'full'])
 })

@@ -280,10 +280,11 @@ const isResynced = (connection: Connection, { previous }: RepairReading): boolea
   (previous !== undefined && (connection.resyncs ?? 0) !== (connectionTo(previous, connection.peer)?.resyncs ?? 0))
 
 /** The signal of a resync can come with a reading that still shows its source as away. The counter comes with the next one. */
-function isSource({ peer, signals = {} }: Connection, reading: RepairReading): boolean {
+function isSource({ peer, losses = 0, lossesAtConnect = 0, signals = {} }: Connection, reading: RepairReading): boolean {
   const { resource, previous } = reading
   if (isNew(signals.resyncedFrom, reading)) return true
-  const hasJustMet = previous !== undefined && !isConnectedTo(previous, peer) && isConnectedTo(resource, peer)
+  // Until the events show this connection, the signals are those of an earlier one.
+  const hasJustMet = previous !== undefined && !isConnectedTo(previous, peer) && isConnectedTo(resource, peer) && losses === lossesAtConnect
   return hasJustMet && resource.resyncs !== previous.resyncs && (signals.resyncedFrom ?? 0) > (signals.metWithoutResync ?? 0)
 }
 
