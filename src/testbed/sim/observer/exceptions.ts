@@ -16,7 +16,11 @@ export const exceptions = {
   resetAfterGrace: ['P3', 'a node with open volumes reset after its grace period', 'A node with shared storage other than DRBD'],
   resetWithoutGrace: ['P3', 'a node with open volumes had no grace period yet', 'A node that is cut off just after it mounted'],
   doomedWriter: ['P3', 'a VM was killed because DRBD would drop its pending write', 'A VM on a resync target is killed'],
-  droppedWrite: ['P4', 'DRBD dropped a pending write before the agent could kill its VM', 'A VM on a resync target can lose writes'],
+  droppedWrite: [
+    'P4',
+    'DRBD dropped a pending write before the agent could kill its VM',
+    'A VM on a resync target or a failed disk can lose writes',
+  ],
   hiddenGap: ['P4', 'DRBD hid a gap', 'A replica that DRBD skipped'],
   missedWrite: ['P4', 'a VM read a replica that missed its write, before the repair', 'A diskless VM that lost all its replicas'],
   lateReplica: ['P4', 'a newer replica was not there yet', 'Without freeze mode, writes can be lost'],
