@@ -33,7 +33,7 @@ interface Resource {
 
 /**
  * The settings of "Without Piraeus" in docs/integrations/linstor.md, except `tcp-cork`. With that, DRBD's sender can spin on a closed socket
- * until another thread runs, which is never on a guest's single CPU.
+ * until another thread runs, which is never on a guest's single CPU. LINSTOR adds `rs-discard-granularity` in a thin pool.
  */
 export function resourceFile(
   volume: Volume,
@@ -54,7 +54,7 @@ export function resourceFile(
     options { quorum off; on-no-data-accessible suspend-io; on-suspended-primary-outdated disconnect; }
     net { fencing resource-and-stonith; rr-conflict retry-connect; verify-alg crc32c; allow-two-primaries ${allowsTwoPrimaries ? 'yes' : 'no'};
       tcp-cork no; ping-int ${Math.ceil(stretched(1))}; ping-timeout ${Math.ceil(stretched(5))}; }
-    disk { resync-without-replication no; c-plan-ahead 0; resync-rate ${rate}; c-max-rate ${rate}; }
+    disk { rs-discard-granularity 16384; resync-without-replication no; c-plan-ahead 0; resync-rate ${rate}; c-max-rate ${rate}; }
     ${hosts.join('\n')}
     ${peers.map((peer) => `connection { ${hostOf(here)} ${hostOf(peer)} }`).join('\n')}
   }`

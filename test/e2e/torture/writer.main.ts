@@ -13,6 +13,8 @@ type Ask = (request: string) => Promise<readonly number[]>
 const LANES = 2
 const SCAN_BLOCKS = 32
 const HOT_BLOCKS = 8
+/** The first blocks stay nearly empty, because DRBD resyncs empty blocks differently. */
+const SPARSE = { blocks: BLOCKS / 4, oneWriteIn: 100 }
 /** A read checks one of the lane's last writes, which a fault is most likely to have lost. */
 const RECENT_WRITES = 24
 const FAST_FACTOR = 6
@@ -67,10 +69,16 @@ const isBusy = (): boolean =>
   existsSync(wakeFileOf(observerLog, resource))
 
 /** Most writes go to a block that is seldom written, because an overwrite hides a lost write. */
+function nextBlock(lane: number): number {
+  const [first, count] =
+    below(SPARSE.oneWriteIn) === 0 ? [0, SPARSE.blocks] : [SPARSE.blocks, below(4) === 0 ? HOT_BLOCKS : BLOCKS - SPARSE.blocks]
+  return first + below(count / LANES) * LANES + lane
+}
+
 async function runLane(ask: Ask, lane: number): Promise<void> {
   const written: number[] = []
   while (!stopping.signal.aborted) {
-    const block = below((below(4) === 0 ? HOT_BLOCKS : BLOCKS) / LANES) * LANES + lane
+    const block = nextBlock(lane)
     await write(ask, block)
     if (written.unshift(block) > RECENT_WRITES) written.pop()
     await read(ask, written[below(written.length)] ?? block, 1)
