@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest'
 import type { VolumePlan } from '../../src/testbed/sim/schedule/schedule.ts'
 import { bindPod } from '../../src/testbed/sim/world/api.ts'
-import { endTo, hasGap, type Mesh, type MeshSide, meshSideOn } from '../../src/testbed/sim/world/mesh.ts'
+import { endTo, isStalled, hasGap, type Mesh, type MeshSide, meshSideOn } from '../../src/testbed/sim/world/mesh.ts'
 import { runMeshCommand } from '../../src/testbed/sim/world/mesh-changes.ts'
 import { outOfStep } from '../../src/testbed/sim/world/volumes.ts'
 import { writesIn } from '../../src/testbed/sim/world/writes.ts'
@@ -222,6 +222,22 @@ test('a resync continues from another source if the first one pauses it and keep
   const blocked = b1.resyncsFrom
   await site.wait(10_000)
   expect([blocked, b1.resyncsFrom, site.suspects]).toEqual([undefined, a2.node, []])
+  expect(site.harm([])).toMatchObject({ violations: [], down: 0, copiedKib: 0 })
+})
+
+test.each([
+  ['its source defers every request', { home: 'b2', replicas: ['a1', 'b1'] }, false],
+  ['its source defers every request, and runs the VM', { home: 'a1', replicas: ['a1', 'b1'] }, false],
+  ['a paused source holds empty blocks', { home: 'b2', replicas: ['a1', 'a2', 'b1'] }, true],
+])('a resync continues within a minute if %s', async (_, placement, isPaused) => {
+  const site = await siteOf([placement], { hasReconnectRaces: true, hasNewHandshake: true })
+  await replaceDisk(site, 'b1')
+  const b1 = meshSideOn(site.world.volumes[0] as Mesh, 2) as MeshSide
+  Object.assign(endTo(b1, 0), { stallsResync: true, isPaused })
+  await site.wait(15_000)
+  const wasStalled = isStalled(b1)
+  await site.wait(45_000)
+  expect([wasStalled, isStalled(b1), b1.resyncsFrom, site.suspects]).toEqual([true, false, isPaused ? 1 : 0, []])
   expect(site.harm([])).toMatchObject({ violations: [], down: 0, copiedKib: 0 })
 })
 

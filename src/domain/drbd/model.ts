@@ -134,6 +134,8 @@ export interface Connection {
   readonly lossesAtFormerConnect?: number
   /** It was lost while it was read, which `losses` does not count yet. So this may be the next connection. */
   readonly mayHaveFlapped?: true
+  /** This node is a resync target of the peer, and a request between them is not complete. That can be a VM's write. */
+  readonly hasOpenRequests?: true
   /** See new-connections.ts. */
   readonly isBeingSetUp?: true
   /** When this connection to a diskless peer appeared. Absent once it has connected, or if it is older than the agent. */
@@ -162,6 +164,8 @@ export interface Resource {
   readonly writtenKib?: number
   /** Set while it is a resync target: a counter that grows with the resync, but not with a diskless peer's writes. */
   readonly copiedKib?: number | undefined
+  /** Set while it is a resync target, and a request waits for its disk: how much was written to that disk. */
+  readonly waitingAtKib?: number
   readonly volumes: readonly Volume[]
   readonly connections: readonly Connection[]
   /** How often events2 reported a local disk as Inconsistent. */

@@ -29,7 +29,7 @@ export function parseStatus(text: string): readonly Resource[] {
 /** The counters that change with each read or write. The model needs only whether `sent` is 0, and values where `needsCounters`. */
 const IO_COUNTERS = /"(?:read|written|received|(?:al|bm)-writes|lower-pending|unacked|(?:ap|rs)-in-flight)": *\d+|"sent": *[1-9]\d*/g
 
-const needsCounters = (resource: Resource): boolean => holdsRequest(resource) || resource.writtenKib !== undefined
+const needsCounters = (resource: Resource): boolean => holdsRequest(resource) || (resource.writtenKib ?? resource.copiedKib) !== undefined
 
 /** `parseStatus` for repeated readings. It returns the same list if only counters changed that the model does not need. */
 export const repeatedStatus = (): RepeatedAnswer<readonly Resource[]> =>
@@ -51,6 +51,7 @@ function readResource(json: JsonReader): Resource {
   refuseTwins('status', `${json.path}.connections`, connections, ({ peer }) => peer)
   const role = json.oneOf('role', roles)
   const isSecondPrimary = role === 'Primary' && connections.some(({ peerRole }) => peerRole === 'Primary')
+  const isTarget = connections.some(isResyncSource)
   return {
     name: json.text('name'),
     role,
@@ -61,7 +62,8 @@ function readResource(json: JsonReader): Resource {
     ...(total(diskless, 'upper-pending') > total(peerDevices, 'pending') && { heldAtKib: total(peerDevices, 'sent') }),
     ...(total(peerDevices, 'sent') > 0 && { hasWritten: true }),
     ...(isSecondPrimary && diskless.length === 0 && { writtenKib: total(devices, 'written') }),
-    ...(connections.some(isResyncSource) && { copiedKib: copiedKib(json, devices) }),
+    ...(isTarget && { copiedKib: copiedKib(json, devices) }),
+    ...(isTarget && total(devices, 'lower-pending') > 0 && { waitingAtKib: total(devices, 'written') }),
     volumes: volumes.toSorted(byVolume),
     connections: connections.toSorted(byPeerNodeId),
   }
@@ -85,14 +87,17 @@ const readVolume = (json: JsonReader): Volume => ({
 })
 
 function readConnection(json: JsonReader): Connection {
-  const volumes = json.allObjects('peer_devices').map(readPeerVolume)
-  return {
+  const devices = json.allObjects('peer_devices')
+  const volumes = devices.map(readPeerVolume)
+  const connection = {
     peer: json.text('name'),
     peerNodeId: json.number('peer-node-id'),
     connectionState: json.oneOf('connection-state', connectionStates),
     peerRole: json.oneOf('peer-role', roles),
     volumes: refuseTwins('status', `${json.path}.peer_devices`, volumes, ({ volume }) => volume).toSorted(byVolume),
   }
+  const hasOpenRequests = isResyncSource(connection) && total(devices, 'pending') + total(devices, 'unacked') > 0
+  return hasOpenRequests ? { ...connection, hasOpenRequests } : connection
 }
 
 const readPeerVolume = (json: JsonReader): PeerVolume => ({

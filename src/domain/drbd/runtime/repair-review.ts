@@ -8,7 +8,7 @@ import { nextKeptMarks } from '../volume/kept-marks.ts'
 import { isWriting, nextMirrors, unseenCompletions } from '../volume/old-generation.ts'
 import { nextProgress } from '../volume/resync-progress.ts'
 import type { SavedVolume } from '../volume/saved-volume.ts'
-import { nextDiffering, nextStalls } from '../volume/stalls.ts'
+import { isResyncHeldUp, nextDiffering, nextStalls } from '../volume/stalls.ts'
 import { repairAsJson } from '../volume/state-file-repair.ts'
 import { accusationIn, endTo, FULL, isNew, nextSuspicion } from '../volume/suspicion.ts'
 import { nextLostMarks, nextUnsavedMarks } from '../volume/unsaved-marks.ts'
@@ -83,7 +83,7 @@ export function reviewRepair(volume: UpVolume, volumes: Volumes, facts: RepairFa
   const givesWay = !hasMore && [...givesWayTo].some((peer) => source !== undefined || !suspects.has(peer))
   const suspicion = nextSuspicion(givesWay ? FULL : saved.suspicion, reading, (peer) => suspects.has(peer) || volume.suspects.has(peer))
   const targets = suspicion ? unseenTargets(reading, (peer) => suspects.has(peer)) : []
-  const resync = nextProgress(volume.resync, resource, nowMs)
+  const resync = nextProgress(volume.resync, { resource, previous, isHeldUp: isResyncHeldUp(reading), nowMs })
   const stalls = nextStalls(volume.stalls, reading, resync)
   const change = {
     ...accusations,

@@ -1,11 +1,13 @@
 import { describe, expect, test } from 'vitest'
 import { AWAY, type End, repairReading, type Said, volumeWith, WRITER } from '../../../../test/support/repair-readings.ts'
 import { storageEntry } from '../../../../test/support/storage-entry.ts'
+import { drbdFixture } from '../../../../test/support/survivor-views.ts'
+import { parseStatus } from '../adapter/status.ts'
 import type { Resource } from '../model.ts'
 import { planReconnect } from '../plan/repair.ts'
 import { alarmsOf } from './alarms.ts'
 import { nextProgress } from './resync-progress.ts'
-import { isStuckForGood, nextDiffering, nextStalls, type Stalls } from './stalls.ts'
+import { isResyncHeldUp, isStuckForGood, nextDiffering, nextStalls, type Stalls } from './stalls.ts'
 
 const withB1 = (b1: End, own: Parameters<typeof volumeWith>[1] = {}) => volumeWith({ b1, a2: WRITER }, own)
 const stuck = withB1({ replicationState: 'WFBitMapT' }, { disk: 'Outdated' })
@@ -151,13 +153,53 @@ test.each([
 ])('a resync whose marks a VM clears, and that %s', (_, copiedPerSample, isStalled) => {
   let [stalls, progress, losses]: [Stalls, ReturnType<typeof nextProgress>, number] = [new Map(), undefined, 0]
   for (let sample = 0; sample <= 130; sample++) {
-    const source = { replicationState: 'SyncTarget', outOfSyncKib: 4_096 - 8 * sample, losses } as const
+    const source = { replicationState: 'SyncTarget', outOfSyncKib: 4_096 - 8 * sample, hasOpenRequests: true, losses } as const
     const resource = withB1(source, { disk: 'Inconsistent', copiedKib: sample * copiedPerSample })
-    progress = nextProgress(progress, resource, 10_000 * sample)
+    progress = nextProgress(progress, { resource, previous: resource, isHeldUp: false, nowMs: 10_000 * sample })
     stalls = nextStalls(stalls, repairReading('a1', resource, { nowMs: 10_000 * sample }), progress)
     if (reconnects(resource, 10_000 * sample, stalls)) losses += 1
   }
   expect([losses, isStuckForGood(stalls.get('b1'), 1_300_000)]).toEqual([isStalled ? 2 : 0, isStalled])
+})
+
+describe('a paused resync that holds empty blocks', () => {
+  const [idle, hanging] = ['', '-with-write'].map((name) => parseStatus(drbdFixture(`paused-thin-resync${name}.status`))[0])
+  const stuckPeers = (resource: Resource, previous = resource) => [
+    ...nextStalls(new Map(), repairReading('b2', resource, { previous })).keys(),
+  ]
+
+  test('is reconnected after ten seconds if a write waits for them', () => {
+    expect([stuckPeers(idle), stuckPeers(hanging)]).toEqual([[], ['n0']])
+    expect([reconnects(hanging, 9_999), reconnects(hanging, 10_000)]).toEqual([false, true])
+  })
+
+  test('stays connected while the disk completes writes', () => {
+    expect(stuckPeers({ ...hanging, waitingAtKib: hanging.waitingAtKib + 4 }, hanging)).toEqual([])
+  })
+
+  test.each<[string, End, number, string[]]>([
+    ['is reconnected instead of the source that waits for them', { hasOpenRequests: true }, 20_000, ['a1']],
+    ['stays connected while the other source makes progress', { hasOpenRequests: true }, 0, []],
+    ['is not assumed without open requests', {}, 20_000, ['b1']],
+    ['is only one possible cause if its source is Primary', { hasOpenRequests: true, peerRole: 'Primary' }, 20_000, ['a1', 'b1']],
+  ])('%s', (_, paused, nowMs, peers) => {
+    const a1: End = { replicationState: 'PausedSyncT', resyncSuspended: 'peer', ...paused }
+    const resource = volumeWith({ a1, b1: { replicationState: 'SyncTarget', outOfSyncKib: 64 } }, { disk: 'Inconsistent' })
+    const facts = { resource, previous: resource, isHeldUp: false }
+    const progress = nextProgress(nextProgress(undefined, { ...facts, nowMs: 0 }), { ...facts, nowMs })
+    expect([...nextStalls(new Map(), repairReading('b2', resource, { nowMs }), progress).keys()]).toEqual(peers)
+  })
+})
+
+test('a resync is held up by a writer that is frozen, silent or out of reach', () => {
+  const isHeldUp = (resource: Resource, said: Said) => isResyncHeldUp(repairReading('a1', resource, { said }))
+  const running = { a2: { isFrozen: false } }
+  expect([isHeldUp(withB1({}), running), isHeldUp(volumeWith({ b1: {} }), {})]).toEqual([false, false])
+  expect([isHeldUp(withB1({}), { a2: { isFrozen: true } }), isHeldUp(withB1({}), {})]).toEqual([true, true])
+  expect([isHeldUp(volumeWith({ b1: {}, a2: AWAY }), running), isHeldUp(volumeWith({ b1: {} }, { isFrozen: true }), {})]).toEqual([
+    true,
+    true,
+  ])
 })
 
 test('a Primary reconnects after ten seconds if only its peer is connected', () => {

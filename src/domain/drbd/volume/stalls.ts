@@ -13,8 +13,8 @@ import {
   markedKib,
   type Resource,
 } from '../model.ts'
-import { IDLE_RESYNC_MS, STALLED_AFTER_MS } from '../times.ts'
-import type { ResyncProgress } from './resync-progress.ts'
+import { STALLED_AFTER_MS } from '../times.ts'
+import { makesNoProgress, type ResyncProgress } from './resync-progress.ts'
 import { endTo, isNew, type RepairReading } from './suspicion.ts'
 
 /** One connection that is not in sync. None of this is saved. */
@@ -38,7 +38,8 @@ export type Stalls = ReadonlyMap<string, Stall>
 /** The peer's agent may have noticed the stall first. An even earlier loss is the network's, and does not count as an attempt. */
 const EARLIEST_RECONNECT_MS = STALLED_AFTER_MS / 2
 
-type StallReading = Pick<RepairReading, 'resource' | 'self' | 'reportOf' | 'isFenced' | 'nowMs'> & Pick<KnownDrbd, 'hasResyncLimit'>
+type StallReading = Pick<RepairReading, 'resource' | 'previous' | 'self' | 'reportOf' | 'isFenced' | 'nowMs'> &
+  Pick<KnownDrbd, 'hasResyncLimit'>
 
 /** With two Primaries, the reconnect of a replica can be committed at that end only. The other end then waits for ever. */
 const isHalfOpen = ({ peer, connectionState }: Connection, { self, reportOf }: StallReading): boolean =>
@@ -58,6 +59,26 @@ function blocksOtherSource(connection: Connection, { resource, hasResyncLimit }:
   // A reconnect stalls a Primary's VM, so a guess is not enough.
   const mayBlock = connection.peerRole !== 'Primary' || isIn(connection, 'PausedSyncT')
   return hasResyncLimit !== true && mayBlock && resource.connections.some((one) => one !== connection && waitsInVain(one))
+}
+
+/**
+ * In a thin pool, a target collects adjacent empty blocks before it writes them, and DRBD 9.3.5 keeps them through a pause. A VM's write to
+ * one of them then hangs, and so does the resync from another source. Only a reconnect of the paused source releases them.
+ */
+function holdsEmptyBlocks(connection: Connection, { resource, previous }: StallReading, resync: ResyncProgress | undefined): boolean {
+  const hasHangingWrite = resource.waitingAtKib !== undefined && resource.waitingAtKib === previous?.waitingAtKib
+  const isOtherStalled = resync !== undefined && resync.source !== connection.peer && makesNoProgress(resync)
+  return isIn(connection, 'PausedSyncT') && connection.hasOpenRequests === true && (hasHangingWrite || isOtherStalled)
+}
+
+/** A replica that cannot reach the writer stays incomplete after any resync, and a disk stays Consistent while a peer is away. */
+const reachesWriter = (resource: Resource): boolean =>
+  isAllConnected(resource) || resource.connections.some(({ peerRole }) => peerRole === 'Primary')
+
+/** A resync cannot end while its writer is suspended or out of reach. */
+export function isResyncHeldUp({ resource, reportOf }: Pick<StallReading, 'resource' | 'reportOf'>): boolean {
+  const mayBeFrozen = ({ peer, peerRole }: Connection): boolean => peerRole === 'Primary' && reportOf(peer)?.ends[0]?.isFrozen !== false
+  return !reachesWriter(resource) || Object.values(resource.suspended).includes(true) || resource.connections.some(mayBeFrozen)
 }
 
 /**
@@ -92,13 +113,14 @@ function isStuck(reading: StallReading, connection: Connection, resync: ResyncPr
   if (isDiskless(resource)) return isMistrusted(connection, reading)
   if (isIn(connection, 'WFBitMapT', 'WFBitMapS') || blocksOtherSource(connection, reading) || isOutdatedSource(connection, resource))
     return true
+  if (holdsEmptyBlocks(connection, reading, resync)) return true
+  // The open requests of a Primary may only be its writes.
+  const isBlamed = (one: Connection): boolean => one.peerRole !== 'Primary' && holdsEmptyBlocks(one, reading, resync)
+  if (resync?.source === connection.peer) return reachesWriter(resource) && makesNoProgress(resync) && !resource.connections.some(isBlamed)
   const connected = resource.connections.filter(({ connectionState }) => connectionState === 'Connected')
-  // A replica that cannot reach the writer stays incomplete after any resync, and a disk stays Consistent while a peer is away.
-  const reachesWriter = isAllConnected(resource) || connected.some(({ peerRole }) => peerRole === 'Primary')
-  if (resync?.source === connection.peer) return reachesWriter && resync.atMs - resync.moved.atMs >= IDLE_RESYNC_MS
   // A resync with a third replica, or a paused one, is progress.
   if (!connected.every(({ volumes }) => volumes.every(({ replicationState }) => replicationState === 'Established'))) return false
-  if (hasDisk(resource, 'Inconsistent')) return reachesWriter && isConnectedUpToDate(connection)
+  if (hasDisk(resource, 'Inconsistent')) return reachesWriter(resource) && isConnectedUpToDate(connection)
   // DRBD can miss the end of the peer's resync from a third replica.
   const repair = reportOf(connection.peer)?.ends[0]?.repair
   const hasEnded = repair !== undefined && repair.isIncomplete !== true

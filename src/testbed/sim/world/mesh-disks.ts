@@ -5,6 +5,7 @@ import {
   hasBlockedTurn,
   hasGap,
   isReadByWriter,
+  isStalled,
   linkedPeer,
   linkedPeers,
   type Mesh,
@@ -156,8 +157,9 @@ function changeDisk(mesh: Mesh, side: MeshSide, events: MeshEvents): void {
     overlapResyncs(mesh, side, source, events)
     // A paused resync makes no progress.
     side.syncedAtMs += events.nowMs - (side.pausedAtMs ?? events.nowMs)
-    side.pausedAtMs = !source && linkedPeers(mesh, side).some(({ disk }) => disk === 'UpToDate') ? events.nowMs : undefined
-    if (!source || events.nowMs < side.syncedAtMs || !events.passes(side.node, source.node)) return
+    side.pausedAtMs =
+      (!source || isStalled(side)) && linkedPeers(mesh, side).some(({ disk }) => disk === 'UpToDate') ? events.nowMs : undefined
+    if (!source || isStalled(side) || events.nowMs < side.syncedAtMs || !events.passes(side.node, source.node)) return
     const hadNewest = contains(side.head, mesh.acknowledged)
     // Seen on DRBD 9.3.3: the writer calls the target Consistent for a moment, and sends it no write.
     const isBusy = (one: MeshSide): boolean => one.isPrimary && one.disk === 'Diskless' && !one.isFrozen && !one.isHanging

@@ -69,7 +69,7 @@ export function meet(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): 
     end.isStranded = false
     end.isFragile = false
     end.hasMissedGeneration = false
-    end.keepsTurn = false
+    end.keepsTurn = end.stallsResync = false
     end.owesReconciliation = undefined
     end.splitAtMs = Infinity
     end.isGivenUpBy = undefined

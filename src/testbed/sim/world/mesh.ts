@@ -29,6 +29,11 @@ export interface MeshEnd {
   isPaused?: boolean
   /** The peer's resync to this replica was paused or aborted while it ran. No other source gets the turn until it resumes or reconnects. */
   keepsTurn?: boolean
+  /**
+   * No resync to this replica makes progress until it reconnects to the peer. Either DRBD 9.3.5 defers every request there, or that resync
+   * holds empty blocks through its pause. Only scenarios set it.
+   */
+  stallsResync?: boolean
   /** This replica resyncs from the peer for as long as that one is Outdated. */
   isOldSource?: boolean
   /** The writes that this replica has marked for the peer. */
@@ -366,6 +371,8 @@ export function signalOn(mesh: Mesh, side: MeshSide, end: MeshEnd, kind: keyof P
 
 /** The replica lacks a write of the generation that DRBD says it has. */
 export const hasGap = ({ head, claim }: MeshSide): boolean => !contains(head, claim)
+
+export const isStalled = ({ ends }: MeshSide): boolean => ends.some((end) => end.stallsResync === true && end.connection === 'Connected')
 
 export const hasBlockedTurn = ({ ends }: MeshSide): boolean => ends.some((end) => end.keepsTurn === true && end.connection === 'Connected')
 
