@@ -8,6 +8,9 @@ import type { Resource } from '../model.ts'
 import { Volume } from '../runtime/volume.ts'
 import { CUT_SPREAD_MS } from '../times.ts'
 import { blockedConnections, nextStep } from './next-step.ts'
+import { holdOf } from './views.ts'
+import { withoutStaleMarks } from '../volume/stale-marks.ts'
+import { FULL } from '../volume/suspicion.ts'
 import { ownEntries } from '../volume/report.ts'
 import { beforeCommand } from '../volume/saved-volume.ts'
 import { AWAY, type End, volumeWith, WRITER } from '../../../../test/support/repair-readings.ts'
@@ -303,6 +306,17 @@ describe('after the first failed connection to a node, and before a reading has 
     const later = [{ connectedAtMs: 600 }, { readAtMs: 500 + CUT_SPREAD_MS }, { readAtMs: 499 + CUT_SPREAD_MS }]
     expect(later.map((times) => blocked(ofTwo, ['b1', 'b2'], times))).toEqual([[], [], ['b1']])
   })
+})
+
+test('the firewall and the plan of a suspect replica hold the same peers if its marks are stale', () => {
+  const reading = volumeWith({ b1: { ...AWAY, outOfSyncKib: 8 }, b2: { ...WRITER, ...AWAY } })
+  const memory = new Map([...remembered(['b1'], { lostAtMs: 0 }), ...remembered(['b2'], { lostAtMs: 0, primaryInEpoch: first.epoch })])
+  const saved = { ...kept, memory, suspicion: FULL, staleMarks: new Map([['b1', 8]]) }
+  const snapshot = snapshotOf(reading)
+  const facts = { ...planFactsOf(first, saved), shown: snapshot.shown[0], hasFirewall: true, version: '9.3.5' }
+  const blocked = blockedConnections(facts, first, snapshot, reading).map(({ peer }) => peer)
+  const held = [...holdOf(facts, first, withoutStaleMarks(reading, saved.staleMarks))].toSorted()
+  expect({ blocked, held }).toEqual({ blocked: ['b1', 'b2'], held: ['b1', 'b2'] })
 })
 
 describe('a diskless node whose agent does not report the volume', () => {
