@@ -119,6 +119,16 @@ export interface PeerSignals {
   readonly verified?: number
 }
 
+/** The requests of one connection. They include the writes of a Primary at either end. */
+export interface Transfer {
+  /** Sent, and not answered yet. */
+  readonly pending: number
+  /** Received, and not written yet. */
+  readonly unacked: number
+  /** The rate at which the marks of a running resync were cleared lately. DRBD's throttle uses the same figure. */
+  readonly kibPerSecond?: number | undefined
+}
+
 export interface Connection {
   /** The peer's node name. */
   readonly peer: string
@@ -134,8 +144,8 @@ export interface Connection {
   readonly lossesAtFormerConnect?: number
   /** It was lost while it was read, which `losses` does not count yet. So this may be the next connection. */
   readonly mayHaveFlapped?: true
-  /** This node is a resync target of the peer, and a request between them is not complete. That can be a VM's write. */
-  readonly hasOpenRequests?: true
+  /** Set while this node is a resync target of the peer. */
+  readonly transfer?: Transfer
   /** See new-connections.ts. */
   readonly isBeingSetUp?: true
   /** When this connection to a diskless peer appeared. Absent once it has connected, or if it is older than the agent. */

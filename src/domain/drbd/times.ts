@@ -111,7 +111,7 @@ export const MIN_HANDOVER_MS = 2_000
 /** A running resync that has copied nothing for this long makes no progress. More than DRBD's least rate needs for 128 MiB of empty blocks, which count at once; a replica is missing meanwhile. */
 export const IDLE_RESYNC_MS = 600_000
 /** The same if it requests nothing, and DRBD's throttle does not explain that. Two samples of its progress; a replica is missing meanwhile. */
-export const MIN_RESYNC_PATIENCE_MS = 20_000
+export const QUIET_RESYNC_MS = 20_000
 
 // Reviews.
 

@@ -11,6 +11,7 @@ import {
   replicationStates,
   type Resource,
   roles,
+  type Transfer,
   type Volume,
 } from '../model.ts'
 import { type JsonReader, readJsonArray, refuseTwins } from './reader.ts'
@@ -29,7 +30,7 @@ export function parseStatus(text: string): readonly Resource[] {
 /** The counters that change with each read or write. The model needs only whether `sent` is 0, and values where `needsCounters`. */
 const IO_COUNTERS = /"(?:read|written|received|(?:al|bm)-writes|lower-pending|unacked|(?:ap|rs)-in-flight)": *\d+|"sent": *[1-9]\d*/g
 
-const needsCounters = (resource: Resource): boolean => holdsRequest(resource) || (resource.writtenKib ?? resource.copiedKib) !== undefined
+const needsCounters = (resource: Resource): boolean => holdsRequest(resource) || resource.writtenKib !== undefined
 
 /** `parseStatus` for repeated readings. It returns the same list if only counters changed that the model does not need. */
 export const repeatedStatus = (): RepeatedAnswer<readonly Resource[]> =>
@@ -96,8 +97,14 @@ function readConnection(json: JsonReader): Connection {
     peerRole: json.oneOf('peer-role', roles),
     volumes: refuseTwins('status', `${json.path}.peer_devices`, volumes, ({ volume }) => volume).toSorted(byVolume),
   }
-  const hasOpenRequests = isResyncSource(connection) && total(devices, 'pending') + total(devices, 'unacked') > 0
-  return hasOpenRequests ? { ...connection, hasOpenRequests } : connection
+  return isResyncSource(connection) ? { ...connection, transfer: readTransfer(devices) } : connection
+}
+
+function readTransfer(devices: readonly JsonReader[]): Transfer {
+  const running = devices.filter((one) => one.is('replication-state', 'SyncTarget'))
+  const rateOf = (one: JsonReader): number => (500 * (one.statistic('rs-db1-sectors') ?? NaN)) / (one.statistic('rs-dt1-ms') ?? NaN)
+  const rate = Math.round(Math.max(...running.map(rateOf)))
+  return { pending: total(devices, 'pending'), unacked: total(devices, 'unacked'), kibPerSecond: Number.isFinite(rate) ? rate : undefined }
 }
 
 const readPeerVolume = (json: JsonReader): PeerVolume => ({

@@ -83,7 +83,7 @@ export function reviewRepair(volume: UpVolume, volumes: Volumes, facts: RepairFa
   const givesWay = !hasMore && [...givesWayTo].some((peer) => source !== undefined || !suspects.has(peer))
   const suspicion = nextSuspicion(givesWay ? FULL : saved.suspicion, reading, (peer) => suspects.has(peer) || volume.suspects.has(peer))
   const targets = suspicion ? unseenTargets(reading, (peer) => suspects.has(peer)) : []
-  const resync = nextProgress(volume.resync, { resource, previous, isHeldUp: isResyncHeldUp(reading), nowMs })
+  const resync = nextProgress(volume.resync, resource, nowMs, isResyncHeldUp(reading))
   const stalls = nextStalls(volume.stalls, reading, resync)
   const change = {
     ...accusations,

@@ -1,28 +1,19 @@
 /** The progress of a resync to this node's replica, as operators and peers see it. Pure. */
 import { type Connection, isDisklessPeer, isIn, markedKib, type Resource } from '../model.ts'
-import { IDLE_RESYNC_MS, MIN_RESYNC_PATIENCE_MS } from '../times.ts'
+import { IDLE_RESYNC_MS, QUIET_RESYNC_MS } from '../times.ts'
 
-export interface ResyncProgress {
+export interface ResyncProgress extends Pick<Resource, 'copiedKib'> {
   readonly source: string
   /** Of the connection to the source. */
   readonly losses: number | undefined
   readonly leftKib: number
-  readonly copiedKib: number | undefined
+  readonly unacked: number | undefined
   readonly kibPerSecond?: number
   readonly atMs: number
   /** The last sample that showed progress or a pause. */
   readonly moved: Pick<Resource, 'copiedKib'> & { readonly leftKib: number; readonly atMs: number }
-  /** How much longer it may request nothing. DRBD's throttle waits in proportion to the marks that were cleared. */
-  readonly patienceMs: number
-}
-
-export interface ProgressFacts {
-  readonly resource: Resource
-  /** Undefined in the first review of a process, which does not know how long the throttle may wait. */
-  readonly previous: Resource | undefined
-  /** The resync may be waiting for the writer. */
-  readonly isHeldUp: boolean
-  readonly nowMs: number
+  /** How long it has requested nothing, although it could. */
+  readonly quietMs: number
 }
 
 /** Each change is reported to every peer. */
@@ -30,6 +21,7 @@ const SAMPLE_EVERY_MS = 10_000
 
 /** DRBD copies nothing while marks are cleared faster than `c-min-rate`. At its default, that is twice this amount in `IDLE_RESYNC_MS`. */
 const THROTTLED_KIB = 64 * 1_024
+const THROTTLED_KIB_PER_SECOND = (1_000 * THROTTLED_KIB) / IDLE_RESYNC_MS
 
 /** Writes that are received and not yet written lower `copiedKib` for a moment. */
 const IN_FLIGHT_KIB = 1_024
@@ -38,16 +30,26 @@ const IN_FLIGHT_KIB = 1_024
 const hasMoved = ({ moved }: ResyncProgress, leftKib: number, copiedKib = Infinity): boolean =>
   copiedKib > (moved.copiedKib ?? 0) + IN_FLIGHT_KIB || moved.leftKib - leftKib >= THROTTLED_KIB
 
-/** Whether it has something to request, and nothing shows that it does. `copiedKib` includes the writes of a VM on a replica's node. */
-function requestsNothing(before: ResyncProgress, running: Connection, { role, connections, copiedKib = 0 }: Resource): boolean {
+function isQuiet(before: ResyncProgress, running: Connection, { role, connections, copiedKib = 0 }: Resource): boolean {
+  const { pending, kibPerSecond = Infinity } = running.transfer ?? {}
+  // `copiedKib` includes the writes of a VM on a replica's node.
   const hasOtherWrites = role === 'Primary' || connections.some((one) => one.peerRole === 'Primary' && !isDisklessPeer(one))
   const hasCopied = !hasOtherWrites && copiedKib > (before.copiedKib ?? 0)
-  return running.hasOpenRequests !== true && !hasCopied && markedKib(running) > 0 && markedKib(running) <= before.leftKib
+  // With `resync-without-replication`, a VM can mark blocks faster than they are copied.
+  const isSlow = kibPerSecond >= 0 && kibPerSecond < THROTTLED_KIB_PER_SECOND
+  return pending === 0 && isSlow && !hasCopied && markedKib(running) > 0
 }
 
-/** Returns `before` itself between two samples. */
-export function nextProgress(before: ResyncProgress | undefined, facts: ProgressFacts): ResyncProgress | undefined {
-  const { resource, previous, isHeldUp, nowMs } = facts
+/**
+ * Returns `before` itself between two samples.
+ * @param isHeldUp the resync may be waiting for the writer
+ */
+export function nextProgress(
+  before: ResyncProgress | undefined,
+  resource: Resource,
+  nowMs: number,
+  isHeldUp = false,
+): ResyncProgress | undefined {
   const { connections, copiedKib } = resource
   // Beside a resync from one replica, DRBD runs an empty one from each other.
   const longest = (state: 'SyncTarget' | 'PausedSyncT') =>
@@ -55,29 +57,19 @@ export function nextProgress(before: ResyncProgress | undefined, facts: Progress
   const running = longest('SyncTarget')
   const connection = running ?? longest('PausedSyncT')
   if (connection === undefined) return undefined
-  const leftKib = markedKib(connection)
-  const sample = {
-    source: connection.peer,
-    losses: connection.losses,
-    leftKib,
-    copiedKib,
-    atMs: nowMs,
-    moved: { copiedKib, leftKib, atMs: nowMs },
-    patienceMs: previous === undefined ? IDLE_RESYNC_MS : Math.max(before?.patienceMs ?? 0, MIN_RESYNC_PATIENCE_MS),
-  }
-  if (before?.source !== sample.source || before.losses !== sample.losses) return sample
-  const [elapsedMs, clearedKib] = [nowMs - before.atMs, before.leftKib - leftKib]
+  const { peer: source, losses, transfer } = connection
+  const [leftKib, unacked] = [markedKib(connection), transfer?.unacked]
+  const sample = { source, losses, leftKib, copiedKib, unacked, atMs: nowMs, moved: { copiedKib, leftKib, atMs: nowMs }, quietMs: 0 }
+  if (before?.source !== source || before.losses !== losses) return sample
+  const elapsedMs = nowMs - before.atMs
   if (elapsedMs < SAMPLE_EVERY_MS) return before
-  const isIdle = running !== undefined && (clearedKib === 0 || !hasMoved(before, leftKib, copiedKib))
-  const isWaiting = running !== undefined && !isHeldUp && requestsNothing(before, running, resource)
-  const earnedMs = (Math.max(clearedKib, 0) / THROTTLED_KIB) * IDLE_RESYNC_MS
-  const patienceMs = Math.min(
-    isWaiting ? Math.max(before.patienceMs + earnedMs - elapsedMs, 0) : sample.patienceMs + earnedMs,
-    IDLE_RESYNC_MS,
-  )
-  const kibPerSecond = Math.round((1_000 * clearedKib) / elapsedMs)
-  return { ...sample, patienceMs, ...(isIdle && { moved: before.moved }), ...(kibPerSecond > 0 && { kibPerSecond }) }
+  const isIdle = running !== undefined && (leftKib === before.leftKib || !hasMoved(before, leftKib, copiedKib))
+  // A change of `unacked` decides nothing: it may be empty blocks that were collected, or the writes of a VM on the source.
+  const quietMs =
+    running && !isHeldUp && isQuiet(before, running, resource) ? before.quietMs + (unacked === before.unacked ? elapsedMs : 0) : 0
+  const kibPerSecond = Math.round((1_000 * (before.leftKib - leftKib)) / elapsedMs)
+  return { ...sample, quietMs, ...(isIdle && { moved: before.moved }), ...(kibPerSecond > 0 && { kibPerSecond }) }
 }
 
-export const makesNoProgress = ({ atMs, moved, patienceMs }: ResyncProgress): boolean =>
-  patienceMs === 0 || atMs - moved.atMs >= IDLE_RESYNC_MS
+export const makesNoProgress = ({ atMs, moved, quietMs }: ResyncProgress): boolean =>
+  quietMs >= QUIET_RESYNC_MS || atMs - moved.atMs >= IDLE_RESYNC_MS

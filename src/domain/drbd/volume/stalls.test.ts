@@ -153,9 +153,9 @@ test.each([
 ])('a resync whose marks a VM clears, and that %s', (_, copiedPerSample, isStalled) => {
   let [stalls, progress, losses]: [Stalls, ReturnType<typeof nextProgress>, number] = [new Map(), undefined, 0]
   for (let sample = 0; sample <= 130; sample++) {
-    const source = { replicationState: 'SyncTarget', outOfSyncKib: 4_096 - 8 * sample, hasOpenRequests: true, losses } as const
+    const source = { replicationState: 'SyncTarget', outOfSyncKib: 4_096 - 8 * sample, losses } as const
     const resource = withB1(source, { disk: 'Inconsistent', copiedKib: sample * copiedPerSample })
-    progress = nextProgress(progress, { resource, previous: resource, isHeldUp: false, nowMs: 10_000 * sample })
+    progress = nextProgress(progress, resource, 10_000 * sample)
     stalls = nextStalls(stalls, repairReading('a1', resource, { nowMs: 10_000 * sample }), progress)
     if (reconnects(resource, 10_000 * sample, stalls)) losses += 1
   }
@@ -163,6 +163,8 @@ test.each([
 })
 
 describe('a paused resync that holds empty blocks', () => {
+  const QUIET = { pending: 0, unacked: 0, kibPerSecond: 0 }
+  const HOLDING = { pending: 0, unacked: 29 }
   const [idle, hanging] = ['', '-with-write'].map((name) => parseStatus(drbdFixture(`paused-thin-resync${name}.status`))[0])
   const stuckPeers = (resource: Resource, previous = resource) => [
     ...nextStalls(new Map(), repairReading('b2', resource, { previous })).keys(),
@@ -173,20 +175,25 @@ describe('a paused resync that holds empty blocks', () => {
     expect([reconnects(hanging, 9_999), reconnects(hanging, 10_000)]).toEqual([false, true])
   })
 
+  test('is not assumed while another volume of the connection resyncs', () => {
+    const [source, writer] = hanging.connections
+    const volumes = [...source.volumes, { ...source.volumes[0], volume: 1, replicationState: 'SyncTarget' as const }]
+    expect(stuckPeers({ ...hanging, connections: [{ ...source, volumes }, writer] })).toEqual([])
+  })
+
   test('stays connected while the disk completes writes', () => {
     expect(stuckPeers({ ...hanging, waitingAtKib: hanging.waitingAtKib + 4 }, hanging)).toEqual([])
   })
 
   test.each<[string, End, number, string[]]>([
-    ['is reconnected instead of the source that waits for them', { hasOpenRequests: true }, 20_000, ['a1']],
-    ['stays connected while the other source makes progress', { hasOpenRequests: true }, 0, []],
-    ['is not assumed without open requests', {}, 20_000, ['b1']],
-    ['is only one possible cause if its source is Primary', { hasOpenRequests: true, peerRole: 'Primary' }, 20_000, ['a1', 'b1']],
+    ['is reconnected instead of the source that waits for them', { transfer: HOLDING }, 20_000, ['a1']],
+    ['stays connected while the other source makes progress', { transfer: HOLDING }, 0, []],
+    ['is not assumed if everything is written', {}, 20_000, ['b1']],
+    ['is not assumed if its source is Primary', { transfer: HOLDING, peerRole: 'Primary' }, 20_000, ['b1']],
   ])('%s', (_, paused, nowMs, peers) => {
     const a1: End = { replicationState: 'PausedSyncT', resyncSuspended: 'peer', ...paused }
-    const resource = volumeWith({ a1, b1: { replicationState: 'SyncTarget', outOfSyncKib: 64 } }, { disk: 'Inconsistent' })
-    const facts = { resource, previous: resource, isHeldUp: false }
-    const progress = nextProgress(nextProgress(undefined, { ...facts, nowMs: 0 }), { ...facts, nowMs })
+    const resource = volumeWith({ a1, b1: { replicationState: 'SyncTarget', outOfSyncKib: 64, transfer: QUIET } }, { disk: 'Inconsistent' })
+    const progress = nextProgress(nextProgress(undefined, resource, 0), resource, nowMs)
     expect([...nextStalls(new Map(), repairReading('b2', resource, { nowMs }), progress).keys()]).toEqual(peers)
   })
 })

@@ -67,8 +67,10 @@ function blocksOtherSource(connection: Connection, { resource, hasResyncLimit }:
  */
 function holdsEmptyBlocks(connection: Connection, { resource, previous }: StallReading, resync: ResyncProgress | undefined): boolean {
   const hasHangingWrite = resource.waitingAtKib !== undefined && resource.waitingAtKib === previous?.waitingAtKib
-  const isOtherStalled = resync !== undefined && resync.source !== connection.peer && makesNoProgress(resync)
-  return isIn(connection, 'PausedSyncT') && connection.hasOpenRequests === true && (hasHangingWrite || isOtherStalled)
+  // What a Primary has sent may only be its writes.
+  const isOtherStalled = connection.peerRole !== 'Primary' && resync !== undefined && makesNoProgress(resync)
+  const isPaused = isIn(connection, 'PausedSyncT') && !isIn(connection, 'SyncTarget')
+  return isPaused && (connection.transfer?.unacked ?? 0) > 0 && (hasHangingWrite || isOtherStalled)
 }
 
 /** A replica that cannot reach the writer stays incomplete after any resync, and a disk stays Consistent while a peer is away. */
@@ -113,10 +115,9 @@ function isStuck(reading: StallReading, connection: Connection, resync: ResyncPr
   if (isDiskless(resource)) return isMistrusted(connection, reading)
   if (isIn(connection, 'WFBitMapT', 'WFBitMapS') || blocksOtherSource(connection, reading) || isOutdatedSource(connection, resource))
     return true
-  if (holdsEmptyBlocks(connection, reading, resync)) return true
-  // The open requests of a Primary may only be its writes.
-  const isBlamed = (one: Connection): boolean => one.peerRole !== 'Primary' && holdsEmptyBlocks(one, reading, resync)
-  if (resync?.source === connection.peer) return reachesWriter(resource) && makesNoProgress(resync) && !resource.connections.some(isBlamed)
+  const holding = resource.connections.filter((one) => holdsEmptyBlocks(one, reading, resync))
+  if (holding.length > 0) return holding.includes(connection)
+  if (resync?.source === connection.peer) return reachesWriter(resource) && makesNoProgress(resync)
   const connected = resource.connections.filter(({ connectionState }) => connectionState === 'Connected')
   // A resync with a third replica, or a paused one, is progress.
   if (!connected.every(({ volumes }) => volumes.every(({ replicationState }) => replicationState === 'Established'))) return false

@@ -173,8 +173,6 @@ function connectionOf(world: World, mesh: Mesh, side: MeshSide, end: MeshEnd, ea
   const isCopying = seen !== undefined && (side.resyncsFrom === end.peer || seen.resyncsFrom === side.node)
   const counted = Math.min(end.marks, MAX_MARKED_BLOCKS) + Math.min(Math.floor(leftMs / RESYNC_STEP_MS), 2 ** 20)
   const marks = Math.max(counted, isCopying ? 1 : 0)
-  const hasOpenRequests =
-    replicationState === 'SyncTarget' ? !isStalled(side) : replicationState === 'PausedSyncT' && end.stallsResync === true
   return {
     peer: nameOf(world, end.peer),
     peerNodeId: end.peer,
@@ -183,7 +181,8 @@ function connectionOf(world: World, mesh: Mesh, side: MeshSide, end: MeshEnd, ea
     lossesAtConnect: lossesAtConnect === earlier ? 0 : lossesAtConnect,
     ...(lossesAtConnect - 1 > Math.max(earlier ?? 0, 0) && { lossesAtFormerConnect: lossesAtConnect - 1 }),
     resyncs: end.peerResyncs,
-    ...(hasOpenRequests && { hasOpenRequests }),
+    ...(replicationState.includes('SyncT') &&
+      isStalled(side) && { transfer: { pending: 0, unacked: end.stallsResync === true ? 1 : 0, kibPerSecond: 0 } }),
     peerRole: seen ? ((linkedPeer(mesh, side, end)?.isPrimary ?? end.isPeerPrimary) ? 'Primary' : 'Secondary') : 'Unknown',
     volumes: [
       {
