@@ -174,8 +174,8 @@ export interface Resource {
   readonly writtenKib?: number
   /** Set while it is a resync target: a counter that grows with the resync, but not with a diskless peer's writes. */
   readonly copiedKib?: number | undefined
-  /** Set while it is a resync target, and a request waits for its disk: how much was written to that disk. */
-  readonly waitingAtKib?: number
+  /** Set while it is a resync target, and requests wait for its disk. Empty blocks that a resync has collected are not among them. */
+  readonly diskQueue?: { readonly requests: number; readonly writtenKib: number }
   readonly volumes: readonly Volume[]
   readonly connections: readonly Connection[]
   /** How often events2 reported a local disk as Inconsistent. */

@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { ManyVolumes } from '../../../../test/support/many-volumes.ts'
+import { drbdFixture } from '../../../../test/support/survivor-views.ts'
 import { type KnownDrbd, LocalDrbd } from './drbdsetup.ts'
 import { named } from '../model.ts'
 import { readAtMsOf } from './snapshot.ts'
@@ -120,6 +121,17 @@ test('the expected effect of a command needs no reading of the options, and any 
   expect(shows()).toHaveLength(1)
   await disconnect(other)
   expect(shows().at(-1)).toBe(`show ${other} --json --show-defaults`)
+})
+
+test('the statistics of a resync need no reading of the options', async () => {
+  const { folder, drbd, calls, name } = await start()
+  const showsAfter = async (fixture: string) => {
+    writeFileSync(join(folder, 'status', name), `${drbdFixture(`${fixture}.status`).trim().slice(1, -1).replace('r0_2', name)},\n`)
+    const { resources } = (await drbd.refresh()) as KnownDrbd
+    return [named(resources, name)?.diskQueue?.requests, calls().filter((call) => call.startsWith('show')).length]
+  }
+  expect(await showsAfter('paused-thin-resync')).toEqual([undefined, 1])
+  expect(await showsAfter('paused-thin-resync-with-write')).toEqual([1, 1])
 })
 
 test('a late event of a disconnect needs no reading of the options', async () => {

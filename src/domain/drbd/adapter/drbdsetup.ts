@@ -413,9 +413,9 @@ const stateOf = (resource: Resource | undefined): string | undefined =>
 
 const isSameState = (a: Resource, b: Resource | undefined): boolean => a === b || stateOf(a) === stateOf(b)
 
-/** The same without what its writes change. The requests in flight differ in most readings of a busy volume. */
+/** The same without what its writes and resyncs change. The requests in flight differ in most readings of a busy volume. */
 const settingOf = (resource: Resource): string | undefined =>
-  stateOf(resource)?.replaceAll(/,"(?:heldAt|written)Kib":\d+|,"hasWritten":true/g, '')
+  stateOf(resource)?.replaceAll(/,"(?:diskQueue|transfer)":\{[^}]*\}|,"(?:heldAt|written|copied)Kib":[-\d.]+|,"hasWritten":true/g, '')
 
 const isSameSetting = (a: Resource, b: Resource): boolean => a === b || settingOf(a) === settingOf(b)
 

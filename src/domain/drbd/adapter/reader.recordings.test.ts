@@ -5,7 +5,7 @@ import { describe, expect, test } from 'vitest'
 import { recordingsOf } from '../../../../test/support/recordings.ts'
 import { drbdFixture } from '../../../../test/support/survivor-views.ts'
 import { ChangeDetector, parseEvent } from './events2.ts'
-import type { Resource } from '../model.ts'
+import { Resource, isResyncTarget } from '../model.ts'
 import { parseShow } from './show.ts'
 import { parseStatus, repeatedStatus } from './status.ts'
 
@@ -27,13 +27,9 @@ describe('the recordings', () => {
       const text = readFileSync(file, 'utf8').replace(/("(?:upper-)?pending": *)\d+/g, (_, key: string) => `${key}0`)
       const parsed = parse(text)
       expect(parsed, file).toEqual(parseStatus(text))
-      expect(
-        parse(
-          text.replace(/"(?:written|lower-pending)": *|"sent": *(?=[1-9])/g, (key) => `${key}7`),
-          37,
-        ),
-        file,
-      ).toBe(parsed)
+      const busier = text.replace(/"(?:written|lower-pending)": *|"sent": *(?=[1-9])/g, (key) => `${key}7`)
+      // A resync target needs those counters.
+      expect(parse(busier, 37) === parsed, file).toBe(!parsed.some(isResyncTarget))
       const changed = text.replace(/("out-of-sync": *)/g, (key) => `${key}7`)
       expect(parse(changed), file).toEqual(parseStatus(changed))
     }
@@ -56,6 +52,13 @@ describe('the recordings', () => {
       23_300,
       23_304,
     ])
+  })
+
+  test('show that the disk of a resync target has completed its requests', () => {
+    const answer = repeatedStatus()
+    const waiting = drbdFixture('paused-thin-resync-with-write.status')
+    const texts = [waiting, waiting.replace('"lower-pending":1', '"lower-pending":0')]
+    expect(texts.map((text) => answer.parse([Buffer.from(text)])[0]?.diskQueue?.requests)).toEqual([1, undefined])
   })
 
   test('show a request that waits for no peer, and whether writes still flow', () => {

@@ -30,7 +30,7 @@ export function parseStatus(text: string): readonly Resource[] {
 /** The counters that change with each read or write. The model needs only whether `sent` is 0, and values where `needsCounters`. */
 const IO_COUNTERS = /"(?:read|written|received|(?:al|bm)-writes|lower-pending|unacked|(?:ap|rs)-in-flight)": *\d+|"sent": *[1-9]\d*/g
 
-const needsCounters = (resource: Resource): boolean => holdsRequest(resource) || resource.writtenKib !== undefined
+const needsCounters = (resource: Resource): boolean => holdsRequest(resource) || (resource.writtenKib ?? resource.copiedKib) !== undefined
 
 /** `parseStatus` for repeated readings. It returns the same list if only counters changed that the model does not need. */
 export const repeatedStatus = (): RepeatedAnswer<readonly Resource[]> =>
@@ -53,6 +53,7 @@ function readResource(json: JsonReader): Resource {
   const role = json.oneOf('role', roles)
   const isSecondPrimary = role === 'Primary' && connections.some(({ peerRole }) => peerRole === 'Primary')
   const isTarget = connections.some(isResyncSource)
+  const diskQueue = { requests: total(devices, 'lower-pending'), writtenKib: total(devices, 'written') }
   return {
     name: json.text('name'),
     role,
@@ -64,7 +65,7 @@ function readResource(json: JsonReader): Resource {
     ...(total(peerDevices, 'sent') > 0 && { hasWritten: true }),
     ...(isSecondPrimary && diskless.length === 0 && { writtenKib: total(devices, 'written') }),
     ...(isTarget && { copiedKib: copiedKib(json, devices) }),
-    ...(isTarget && total(devices, 'lower-pending') > 0 && { waitingAtKib: total(devices, 'written') }),
+    ...(isTarget && diskQueue.requests > 0 && { diskQueue }),
     volumes: volumes.toSorted(byVolume),
     connections: connections.toSorted(byPeerNodeId),
   }

@@ -97,6 +97,8 @@ describe('a resync beside a VM that clears a few marks', () => {
     ['may wait for a frozen writer', { isHeldUp: true }, 600],
     ['is about to end', { source: { outOfSyncKib: 0 } }, 600],
     ['gets no answer', { transfer: () => ({ pending: 1 }) }, 600],
+    ['waits for its disk', { transfer: () => ({ unacked: 16 }), own: () => ({ diskQueue: { requests: 16, writtenKib: 0 } }) }, 600],
+    ['collects empty blocks now and then', { transfer: (sample) => ({ unacked: sample >> 1 }) }, 600],
     ['shows no rate', { transfer: () => ({ kibPerSecond: undefined }) }, 600],
   ])('is stalled after some time if it %s', (_, given, seconds) => {
     expect(secondsUntilStalled(given)).toBe(seconds)

@@ -30,14 +30,19 @@ const IN_FLIGHT_KIB = 1_024
 const hasMoved = ({ moved }: ResyncProgress, leftKib: number, copiedKib = Infinity): boolean =>
   copiedKib > (moved.copiedKib ?? 0) + IN_FLIGHT_KIB || moved.leftKib - leftKib >= THROTTLED_KIB
 
-function isQuiet(before: ResyncProgress, running: Connection, { role, connections, copiedKib = 0 }: Resource): boolean {
-  const { pending, kibPerSecond = Infinity } = running.transfer ?? {}
+function nextQuietMs(before: ResyncProgress, running: Connection, resource: Resource, elapsedMs: number): number {
+  const { role, connections, copiedKib = 0, diskQueue } = resource
+  const { pending, unacked = 0, kibPerSecond = Infinity } = running.transfer ?? {}
   // `copiedKib` includes the writes of a VM on a replica's node.
   const hasOtherWrites = role === 'Primary' || connections.some((one) => one.peerRole === 'Primary' && !isDisklessPeer(one))
   const hasCopied = !hasOtherWrites && copiedKib > (before.copiedKib ?? 0)
   // With `resync-without-replication`, a VM can mark blocks faster than they are copied.
   const isSlow = kibPerSecond >= 0 && kibPerSecond < THROTTLED_KIB_PER_SECOND
-  return pending === 0 && isSlow && !hasCopied && markedKib(running) > 0
+  const hasCollected = running.peerRole !== 'Primary' && unacked > (before.unacked ?? 0)
+  if (pending !== 0 || !isSlow || hasCopied || hasCollected || markedKib(running) === 0) return 0
+  // That can be the resync's blocks, or the writes of a VM on the source.
+  const isWriting = unacked !== before.unacked || (unacked > 0 && unacked <= (diskQueue?.requests ?? 0))
+  return before.quietMs + (isWriting ? 0 : elapsedMs)
 }
 
 /**
@@ -64,9 +69,7 @@ export function nextProgress(
   const elapsedMs = nowMs - before.atMs
   if (elapsedMs < SAMPLE_EVERY_MS) return before
   const isIdle = running !== undefined && (leftKib === before.leftKib || !hasMoved(before, leftKib, copiedKib))
-  // A change of `unacked` decides nothing: it may be empty blocks that were collected, or the writes of a VM on the source.
-  const quietMs =
-    running && !isHeldUp && isQuiet(before, running, resource) ? before.quietMs + (unacked === before.unacked ? elapsedMs : 0) : 0
+  const quietMs = running && !isHeldUp ? nextQuietMs(before, running, resource, elapsedMs) : 0
   const kibPerSecond = Math.round((1_000 * (before.leftKib - leftKib)) / elapsedMs)
   return { ...sample, quietMs, ...(isIdle && { moved: before.moved }), ...(kibPerSecond > 0 && { kibPerSecond }) }
 }

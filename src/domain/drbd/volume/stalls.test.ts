@@ -181,8 +181,19 @@ describe('a paused resync that holds empty blocks', () => {
     expect(stuckPeers({ ...hanging, connections: [{ ...source, volumes }, writer] })).toEqual([])
   })
 
+  test.each([
+    ['more requests than wait for the disk', 29, ['a1', 'b1']],
+    ['only its own writes', 1, ['b1']],
+  ])('does not hide the stall of another source if a paused Primary has %s', (_, unacked, peers) => {
+    const a1: End = { replicationState: 'PausedSyncT', resyncSuspended: 'peer', peerRole: 'Primary', transfer: { pending: 0, unacked } }
+    const b1: End = { replicationState: 'SyncTarget', outOfSyncKib: 64, transfer: QUIET }
+    const resource = volumeWith({ a1, b1 }, { disk: 'Inconsistent', diskQueue: { requests: 1, writtenKib: 0 } })
+    const progress = nextProgress(nextProgress(undefined, resource, 0), resource, 20_000)
+    expect([...nextStalls(new Map(), repairReading('b2', resource), progress).keys()]).toEqual(peers)
+  })
+
   test('stays connected while the disk completes writes', () => {
-    expect(stuckPeers({ ...hanging, waitingAtKib: hanging.waitingAtKib + 4 }, hanging)).toEqual([])
+    expect(stuckPeers({ ...hanging, diskQueue: { requests: 1, writtenKib: hanging.diskQueue.writtenKib + 4 } }, hanging)).toEqual([])
   })
 
   test.each<[string, End, number, string[]]>([

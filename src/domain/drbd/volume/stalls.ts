@@ -66,11 +66,13 @@ function blocksOtherSource(connection: Connection, { resource, hasResyncLimit }:
  * one of them then hangs, and so does the resync from another source. Only a reconnect of the paused source releases them.
  */
 function holdsEmptyBlocks(connection: Connection, { resource, previous }: StallReading, resync: ResyncProgress | undefined): boolean {
-  const hasHangingWrite = resource.waitingAtKib !== undefined && resource.waitingAtKib === previous?.waitingAtKib
-  // What a Primary has sent may only be its writes.
-  const isOtherStalled = connection.peerRole !== 'Primary' && resync !== undefined && makesNoProgress(resync)
-  const isPaused = isIn(connection, 'PausedSyncT') && !isIn(connection, 'SyncTarget')
-  return isPaused && (connection.transfer?.unacked ?? 0) > 0 && (hasHangingWrite || isOtherStalled)
+  if (!isIn(connection, 'PausedSyncT') || isIn(connection, 'SyncTarget')) return false
+  const { diskQueue } = resource
+  const unacked = connection.transfer?.unacked ?? 0
+  const hasHangingWrite = diskQueue !== undefined && diskQueue.writtenKib === previous?.diskQueue?.writtenKib
+  // A Primary's own writes are unacknowledged too.
+  if (connection.peerRole === 'Primary') return hasHangingWrite && unacked > diskQueue.requests
+  return unacked > 0 && (hasHangingWrite || (resync !== undefined && makesNoProgress(resync)))
 }
 
 /** A replica that cannot reach the writer stays incomplete after any resync, and a disk stays Consistent while a peer is away. */
@@ -115,9 +117,10 @@ function isStuck(reading: StallReading, connection: Connection, resync: ResyncPr
   if (isDiskless(resource)) return isMistrusted(connection, reading)
   if (isIn(connection, 'WFBitMapT', 'WFBitMapS') || blocksOtherSource(connection, reading) || isOutdatedSource(connection, resource))
     return true
-  const holding = resource.connections.filter((one) => holdsEmptyBlocks(one, reading, resync))
-  if (holding.length > 0) return holding.includes(connection)
-  if (resync?.source === connection.peer) return reachesWriter(resource) && makesNoProgress(resync)
+  if (holdsEmptyBlocks(connection, reading, resync)) return true
+  // One reading can show that of a busy Primary too, so it excuses no other source.
+  const isCause = (one: Connection): boolean => one.peerRole !== 'Primary' && holdsEmptyBlocks(one, reading, resync)
+  if (resync?.source === connection.peer) return reachesWriter(resource) && makesNoProgress(resync) && !resource.connections.some(isCause)
   const connected = resource.connections.filter(({ connectionState }) => connectionState === 'Connected')
   // A resync with a third replica, or a paused one, is progress.
   if (!connected.every(({ volumes }) => volumes.every(({ replicationState }) => replicationState === 'Established'))) return false
