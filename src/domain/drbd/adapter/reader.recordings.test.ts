@@ -5,7 +5,7 @@ import { describe, expect, test } from 'vitest'
 import { recordingsOf } from '../../../../test/support/recordings.ts'
 import { drbdFixture } from '../../../../test/support/survivor-views.ts'
 import { ChangeDetector, parseEvent } from './events2.ts'
-import { Resource, isResyncTarget } from '../model.ts'
+import { isResyncTarget, type Resource } from '../model.ts'
 import { parseShow } from './show.ts'
 import { parseStatus, repeatedStatus } from './status.ts'
 
