@@ -70,6 +70,24 @@ test('turning auto-promote on waits for reads to be turned off again after an ad
   expect(step).toMatchObject({ kind: 'run', command: { kind: 'reads-off', peer: 'b1' } })
 })
 
+test.each(['a2', 'b1'])('a copy waits for the next reading if an event shows a cut from %s', (node) => {
+  const source = volumeWith({ b1: {}, a2: WRITER })
+  const entries = ['a1', 'a2'].map((peer) =>
+    storageEntry(peer, { resource: source.name, isConnected: true, repair: { suspicion: 'full' } }),
+  )
+  const report = { kind: 'storage-report', epoch: first.epoch, sequence: 1, page: 0, pages: 1, entries } as const
+  const known = snapshotOf(source)
+  const facts = {
+    ...planFactsOf(first, keptAfter(source)),
+    reports: withPage(NO_REPORTS, { ...memberOf(first, 'b1'), life: '1' }, report, 60_000),
+    currentReplicas: () => new Set(['a1']),
+    copies: { mayCopyInFull: () => true, lastCopy: undefined },
+  }
+  const commandAfterCut = (atMs: number) =>
+    nextStep(facts, { ...known, readAtMs: 1_000, cutAtMs: new Map([[node, atMs]]) }, source).command?.kind
+  expect([999, 1_000].map(commandAfterCut)).toEqual(['copy-all', undefined])
+})
+
 test('a writer keeps reading a suspect replica if an event shows the loss of the other before a reading does', () => {
   const facts = planFactsOf(first, { ...kept, unread: new Set(['b1']) })
   const isTurnedOff = (role, atMs) => {

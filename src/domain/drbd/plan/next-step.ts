@@ -41,7 +41,8 @@ export function nextStep(facts: PlanFacts, snapshot: KnownDrbd, resource: Resour
   const isFenced = fencedNodes(membership).includes(state.self.node)
   const step = isFenced ? planLoser(connectionView(facts, membership, resource)) : planUnfenced(facts, membership, resource, snapshot)
   const view = repairView(facts, membership, resource)
-  const reads = planReads(view, step.kind === 'run' && step.command.kind === 'resume-io', mayHaveLost(resource, snapshot))
+  const isBehindEvents = mayHaveLost(resource, snapshot)
+  const reads = planReads(view, step.kind === 'run' && step.command.kind === 'resume-io', isBehindEvents)
   const admitted = step.kind === 'run' && step.command.kind === 'connect' ? step.command.peer : undefined
   const isReturning = (peer: string): boolean =>
     saved.touched.has(peer) && (saved.unlocked.has(peer) || state.epoch.fences.has(peer as NodeId))
@@ -72,14 +73,15 @@ export function nextStep(facts: PlanFacts, snapshot: KnownDrbd, resource: Resour
   const repair =
     first ??
     planHold(resource, holdOf(facts, membership, resource), { memory: saved.memory, hasFirewall, firstReadAtMs, nowMs }) ??
-    (isFenced || saved.frozen?.isPaused === true || mayHaveLost(resource, snapshot) ? undefined : planResume(view)) ??
+    (isFenced || saved.frozen?.isPaused === true || isBehindEvents ? undefined : planResume(view)) ??
     // No VM waits for a fenced replica, so its resync may continue.
     (isFenced ? undefined : planConsistentSource(resource, saved.memory, nowMs, reportedAtMs)) ??
     planPromotedSource(resource, facts.promotedTargets) ??
     planReconnect(view, stalls, nowMs) ??
     (copies && planRetry(resource, refusals, mayConnect, nowMs)) ??
     pause ??
-    (copies && planCopy(view)) ??
+    // DRBD outdates a source that has lost the writer, and still obeys the order.
+    (isBehindEvents ? undefined : copies && planCopy(view)) ??
     planOwnReads(view, saved.suspicion?.kind, saved.prefersRemote === true) ??
     // Without freeze mode, the VM writes while the takeover still waits.
     planGenerationCheck(generation, facts.checkedPeers, (peer) => state.epoch.fences.has(peer as NodeId)) ??
@@ -204,9 +206,11 @@ function thawWithoutTieBreaker(takeover: Takeover): NextStep | undefined {
   return thaw !== undefined ? whenSafe(takeover, thaw, resource.connections) : undefined
 }
 
-/** DRBD's events show the loss of a replica before a reading does. */
-const mayHaveLost = ({ name, connections }: Resource, snapshot: KnownDrbd): boolean =>
-  connections.some((one) => hasDisk(one, 'UpToDate') && (snapshot.cutAtMs?.get(one.peer) ?? -Infinity) >= readAtMsOf(snapshot, name))
+/** DRBD's events show the loss of a replica or a writer before a reading does. */
+function mayHaveLost({ name, connections }: Resource, snapshot: KnownDrbd): boolean {
+  const isCut = ({ peer }: Connection): boolean => (snapshot.cutAtMs?.get(peer) ?? -Infinity) >= readAtMsOf(snapshot, name)
+  return connections.some((one) => (hasDisk(one, 'UpToDate') || one.peerRole === 'Primary') && isCut(one))
+}
 
 /** One cut can take several connections, and DRBD notices each by its own timer. */
 function whenSafe(takeover: Takeover, resume: NextStep, connections: readonly Connection[]): NextStep {
