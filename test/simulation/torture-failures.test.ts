@@ -638,6 +638,20 @@ test('a source that is lost just after its resync gets a full copy, because the 
   expect(site.harm([]).violations).toEqual([])
 })
 
+test('a VM that is cut from its source just after a resync waits for it, and no block is copied', async () => {
+  const site = await afterResync(0)
+  const [volume] = site.world.volumes as [Mesh]
+  const copiedKib = site.harm([]).copiedKib
+  await cutStorage(site, 'a2', 'a1', 3_000)
+  const before = volume.acknowledged
+  await site.wait(8_000)
+  const hasWritten = volume.acknowledged !== before
+  site.apply({ kind: 'heal' })
+  await site.wait(20_000)
+  expect([hasWritten, site.writers, site.suspects, readsOff(site)]).toEqual([false, ['a2'], [], 0])
+  expect(site.harm([])).toMatchObject({ violations: [], copiedKib })
+})
+
 test('a source can shut down just after its resync without stopping the VM', async () => {
   const site = await afterResync(0)
   site.apply({ kind: 'shutdown', target: 'a1', backMs: 120_000 })

@@ -277,6 +277,8 @@ export function repairView(facts: PlanFacts, membership: Membership, resource: R
     ({ peer, connectionState }) =>
       connectionState !== 'Connected' && saved.memory?.get(peer)?.primaryInEpoch !== undefined && isVoterIn(membership, peer),
   )
+  const { members, fenced } = namesOf(membership)
+  const isAwaited = (peer: string): boolean => members.has(peer) && !fenced.has(peer) && !suspects.has(peer)
   const { mayCopyInFull = () => false, mayCopyKeptMarks, lastCopy, wasJustSuspect } = copies ?? {}
   return {
     resource,
@@ -299,7 +301,7 @@ export function repairView(facts: PlanFacts, membership: Membership, resource: R
     unread: saved.unread ?? NOBODY,
     paused: saved.paused ?? NOBODY,
     mirrors: saved.mirrors?.peers,
-    late: lateReplicas(saved, resource, (peer) => timedReportOn(facts, membership, resource.name, peer), facts.shown),
+    late: lateReplicas(saved, resource, (peer) => timedReportOn(facts, membership, resource.name, peer), shown, isAwaited),
   }
 }
 

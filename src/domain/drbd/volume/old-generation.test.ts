@@ -27,6 +27,31 @@ test('a writer that has kept a replica starts a new generation, so DRBD resyncs 
   expect(leftOut(both, onlyA1, onlyA1)).toEqual([])
 })
 
+describe('a writer that has lost the only replica that it reads', () => {
+  const mirrors = { peers: ['a1', 'b1'], hasLostAll: false }
+  const writer = (ends: Readonly<Record<string, End>>, noData = false) =>
+    volumeWith(ends, { role: 'Primary', disk: 'Diskless', suspended: { user: false, fencing: false, quorum: false, noData } })
+
+  test('leaves it out if it resumes without it', () => {
+    const waiting = nextMirrors(mirrors, repairReading('a2', writer(onlyA1, true)), undefined).mirrors
+    const after = (ends: Readonly<Record<string, End>>) => nextMirrors(waiting, repairReading('a2', writer(ends)), undefined)
+    expect([after(onlyA1).leftOut, after(both).leftOut, after(both).mirrors?.hadNoData]).toEqual([['b1'], [], undefined])
+  })
+
+  test.each<[string, { b1?: Said[string]; isAwaited?: boolean; noData?: boolean; ends?: Record<string, End> }, boolean]>([
+    ['keeps the other turned off while it waits', {}, true],
+    ['reads the other if the lost one is fenced or suspect', { isAwaited: false }, false],
+    ['reads the other if the lost one is incomplete', { b1: { repair: { isIncomplete: true } } }, false],
+    ['reads the other if the lost disk has failed', { b1: { isDetached: true } }, false],
+    ['reads the other once the lost one is back', { ends: both }, false],
+    ['reads the other once it has data', { noData: false }, false],
+  ])('%s', (_, { b1 = {}, isAwaited = true, noData = true, ends = onlyA1 }, isOff) => {
+    const resource = writer(ends, noData)
+    const { reportOf } = repairReading('a2', resource, { said: { a1: {}, b1 } })
+    expect(lateReplicas({ mirrors, unread: new Set(['a1']) }, resource, reportOf, undefined, () => isAwaited).has('a1')).toBe(isOff)
+  })
+})
+
 test('a reading that may have missed the freeze does not show that the writer continued without a replica', () => {
   const peersIf = (mayBeFrozen) => {
     const writer = volumeWith(onlyA1, { role: 'Primary', disk: 'Diskless', mayBeFrozen })

@@ -2,7 +2,7 @@
  * Follows which replicas a diskless writer writes to. Pure.
  *
  * A writer that continues without a replica starts a new data generation, so DRBD resyncs that replica later. But one that has regained
- * any replica since resumes in the old generation (seen on DRBD 9.3.3). A replica that is absent then looks complete at its return, and is not.
+ * any replica since, or could read none meanwhile, resumes in the old generation (seen on DRBD 9.3.3). A replica that is absent then looks complete at its return, and is not.
  */
 import { isCurrentReplica, type StorageEntry } from '../../../consensus/wire/storage-report.ts'
 import type { ShownResource } from '../adapter/show.ts'
@@ -27,6 +27,8 @@ export interface Mirrors {
   readonly peers: readonly string[]
   /** It has lost each of them since. */
   readonly hasLostAll: boolean
+  /** It could read none of them at some time since. Not saved, because DRBD shows that until the writer resumes. */
+  readonly hadNoData?: true
   /** When it last resumed after that, or gained a replica. Not saved. */
   readonly changedAtMs?: number | undefined
   readonly late?: LateReplica | undefined
@@ -116,7 +118,7 @@ function afterReading(
   const hasLostAll = before !== undefined && (before.hasLostAll || before.peers.every((peer) => wasLost(peer, resource, lastWriting)))
   if (!isWriting(resource)) {
     const overwritten = hasLostAll ? overwrittenTargets(before, reading, memory) : undefined
-    return { mirrors: before && { ...before, hasLostAll, overwritten }, leftOut: [] }
+    return { mirrors: before && { ...before, hasLostAll, overwritten, ...(resource.suspended.noData && { hadNoData: true }) }, leftOut: [] }
   }
   // A connected replica stays in the writer's generation, whatever DRBD calls its disk, until a resync begins.
   const isStill = (one: Connection): boolean =>
@@ -141,7 +143,8 @@ function afterReading(
     lastWriting !== undefined && connectionTo(resource, peer)?.lossesAtConnect === connectionTo(lastWriting, peer)?.lossesAtConnect
   // Then no other replica can have acknowledged those writes.
   const isOnlyOne = peers.length === 1 && before?.peers.every(hasStayedAway) === true
-  if (!hasLostAll && !hasRegainedOne) return { mirrors: { peers, hasLostAll: false, changedAtMs }, leftOut: [] }
+  if (!hasLostAll && !hasRegainedOne)
+    return { mirrors: { peers, hasLostAll: false, changedAtMs }, leftOut: before?.hadNoData ? absent.filter(wasMirror) : [] }
   const joined = isOnlyOne ? [] : peers.filter((peer) => !wasMirror(peer))
   const unmarked = joined.filter((peer) => mayHaveParted || isApart(peer))
   // A resync target can have such a replica as its source.
@@ -181,12 +184,16 @@ const isOutdated = (end: StorageEntry | undefined): boolean =>
  * A replica that catches up can be UpToDate without some writes: those that hung at the writer's last loss, and those of the moment in
  * which its resync ends. So it is not read until the others have had the time to mark them, and show no mark. Writes also miss a replica
  * that DRBD has outdated because it does not reach the writer, and makes UpToDate as the writer connects.
+ *
+ * A writer that loses its source meanwhile starts no generation. It waits for that source, which would otherwise miss its writes.
+ * @param isAwaited whether that replica is neither fenced nor suspect
  */
 export function lateReplicas(
   { mirrors, unread = new Set() }: { readonly mirrors?: Mirrors | undefined; readonly unread?: ReadonlySet<string> | undefined },
   { connections, suspended }: Resource,
   reportOf: RepairReading['reportOf'],
   shown?: ShownResource,
+  isAwaited: (peer: string) => boolean = () => false,
 ): ReadonlySet<string> {
   if (mirrors === undefined) return new Set()
   const mayRise = ({ peer, connectionState }: Connection): boolean => {
@@ -211,5 +218,11 @@ export function lateReplicas(
     report === undefined || report.receivedAtMs < settledAtMs || endTo(report, peer)?.repair?.hasMarks === true
   const writtenTo = mirrors.hasLostAll ? [] : mirrors.peers
   const unsettled = [...unread].filter((peer) => writtenTo.some((other) => other !== peer && mayHaveMarks(reportOf(other), peer)))
-  return new Set([...behind, ...unsettled, ...rising, ...(mirrors.late ? [mirrors.late.peer] : [])])
+  const isLostSource = ({ peer, connectionState }: Connection): boolean => {
+    const [end] = reportOf(peer)?.ends ?? []
+    const isWhole = end?.isDetached !== true && end?.repair?.isIncomplete !== true
+    return connectionState !== 'Connected' && mirrors.peers.includes(peer) && !unread.has(peer) && isWhole && isAwaited(peer)
+  }
+  const waiting = suspended.noData && connections.some(isLostSource) ? unread : []
+  return new Set([...behind, ...unsettled, ...waiting, ...rising, ...(mirrors.late ? [mirrors.late.peer] : [])])
 }
