@@ -652,6 +652,30 @@ test('a VM that is cut from its source just after a resync waits for it, and no 
   expect(site.harm([])).toMatchObject({ violations: [], copiedKib })
 })
 
+test.each([
+  ['loses power', { kind: 'power-off', target: 'a1' }],
+  ['shuts down', { kind: 'shutdown', target: 'a1', backMs: 60_000 }],
+] as const)('a VM that waits for its source resumes when that node %s', async (_, fault) => {
+  const site = await afterResync(0)
+  const [volume] = site.world.volumes as [Mesh]
+  await cutStorage(site, 'a2', 'a1', 20_000)
+  const before = volume.acknowledged
+  site.apply(fault)
+  await site.wait(40_000)
+  const hasResumed = volume.acknowledged !== before
+  site.apply({ kind: 'heal' })
+  site.apply({ kind: 'power-on', target: 'a1' })
+  await site.wait(120_000)
+  const source = meshSideOn(volume, A1) as MeshSide
+  expect([hasResumed, source.head === volume.acknowledged, hasGap(source), site.suspects, site.harm([]).violations]).toEqual([
+    true,
+    true,
+    false,
+    [],
+    [],
+  ])
+})
+
 test('a source can shut down just after its resync without stopping the VM', async () => {
   const site = await afterResync(0)
   site.apply({ kind: 'shutdown', target: 'a1', backMs: 120_000 })

@@ -242,7 +242,7 @@ const volume: Full<SavedVolume> = {
   differing: peers,
   keptMarks: peers,
   hasVerifyMarks: true,
-  mirrors: { peers: ['b1'], hasLostAll: true, late: { peer: 'b2', markedOn: 'b1' }, overwritten: ['b2'] },
+  mirrors: { peers: ['b1'], hasLostAll: true, hadNoData: true, late: { peer: 'b2', markedOn: 'b1' }, overwritten: ['b2'] },
   unread: peers,
   paused: peers,
   prefersRemote: true,

@@ -1,5 +1,8 @@
 import { describe, expect, test } from 'vitest'
 import { AWAY, type End, repairReading, type Said, volumeWith } from '../../../../test/support/repair-readings.ts'
+import { keptAfter } from '../../../../test/support/drbd-node.ts'
+import { remembered } from '../../../../test/support/survivor-views.ts'
+import { beforeCommand } from './saved-volume.ts'
 import { lateReplicas, type Mirrors, nextMirrors, unseenCompletions } from './old-generation.ts'
 
 /** The replicas that the diskless writer a2 has left out after these readings. The last one is not frozen. */
@@ -36,6 +39,16 @@ describe('a writer that has lost the only replica that it reads', () => {
     const waiting = nextMirrors(mirrors, repairReading('a2', writer(onlyA1, true)), undefined).mirrors
     const after = (ends: Readonly<Record<string, End>>) => nextMirrors(waiting, repairReading('a2', writer(ends)), undefined)
     expect([after(onlyA1).leftOut, after(both).leftOut, after(both).mirrors?.hadNoData]).toEqual([['b1'], [], undefined])
+    expect(after({ a1: {}, b1: { peerDiskState: 'Diskless' } }).leftOut).toEqual(['b1'])
+  })
+
+  test('saves that accusation before its agent resumes it', () => {
+    const memory = new Map([...remembered(['a1'], { lostAtMs: undefined }), ...remembered(['b1'], { lostAtMs: 0 })])
+    const accused = (hadNoData?: true) => {
+      const saved = { ...keptAfter(writer(both)), memory, mirrors: { ...mirrors, hadNoData } }
+      return [...(beforeCommand(saved, { kind: 'resume-io', resource: 'pvc-1', minor: 1_000 })?.accused?.keys() ?? [])]
+    }
+    expect([accused(true), accused()]).toEqual([['b1'], []])
   })
 
   test.each<[string, { b1?: Said[string]; isAwaited?: boolean; noData?: boolean; ends?: Record<string, End> }, boolean]>([

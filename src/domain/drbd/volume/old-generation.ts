@@ -27,7 +27,7 @@ export interface Mirrors {
   readonly peers: readonly string[]
   /** It has lost each of them since. */
   readonly hasLostAll: boolean
-  /** It could read none of them at some time since. Not saved, because DRBD shows that until the writer resumes. */
+  /** It could read none of them at some time since. */
   readonly hadNoData?: true
   /** When it last resumed after that, or gained a replica. Not saved. */
   readonly changedAtMs?: number | undefined
@@ -143,8 +143,11 @@ function afterReading(
     lastWriting !== undefined && connectionTo(resource, peer)?.lossesAtConnect === connectionTo(lastWriting, peer)?.lossesAtConnect
   // Then no other replica can have acknowledged those writes.
   const isOnlyOne = peers.length === 1 && before?.peers.every(hasStayedAway) === true
-  if (!hasLostAll && !hasRegainedOne)
-    return { mirrors: { peers, hasLostAll: false, changedAtMs }, leftOut: before?.hadNoData ? absent.filter(wasMirror) : [] }
+  if (!hasLostAll && !hasRegainedOne) {
+    // A failed disk can be attached again.
+    const missing = [...absent, ...resource.connections.filter(isDetachedPeer).map(({ peer }) => peer)]
+    return { mirrors: { peers, hasLostAll: false, changedAtMs }, leftOut: before?.hadNoData ? missing.filter(wasMirror) : [] }
+  }
   const joined = isOnlyOne ? [] : peers.filter((peer) => !wasMirror(peer))
   const unmarked = joined.filter((peer) => mayHaveParted || isApart(peer))
   // A resync target can have such a replica as its source.
@@ -193,7 +196,7 @@ export function lateReplicas(
   { connections, suspended }: Resource,
   reportOf: RepairReading['reportOf'],
   shown?: ShownResource,
-  isAwaited: (peer: string) => boolean = () => false,
+  isAwaited: (peer: string) => boolean = () => true,
 ): ReadonlySet<string> {
   if (mirrors === undefined) return new Set()
   const mayRise = ({ peer, connectionState }: Connection): boolean => {
@@ -216,7 +219,9 @@ export function lateReplicas(
   const settledAtMs = (mirrors.changedAtMs ?? -Infinity) + SUSPICION_SETTLE_MS
   const mayHaveMarks = (report: PeerReport | undefined, peer: string): boolean =>
     report === undefined || report.receivedAtMs < settledAtMs || endTo(report, peer)?.repair?.hasMarks === true
-  const writtenTo = mirrors.hasLostAll ? [] : mirrors.peers
+  // The writer cannot wait for the report of a fenced node.
+  const isGone = (peer: string): boolean => suspended.noData && !isAwaited(peer) && reportOf(peer) === undefined
+  const writtenTo = mirrors.hasLostAll ? [] : mirrors.peers.filter((peer) => !isGone(peer))
   const unsettled = [...unread].filter((peer) => writtenTo.some((other) => other !== peer && mayHaveMarks(reportOf(other), peer)))
   const isLostSource = ({ peer, connectionState }: Connection): boolean => {
     const [end] = reportOf(peer)?.ends ?? []

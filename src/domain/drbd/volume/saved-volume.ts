@@ -135,7 +135,7 @@ export const hasTrustedPeer = ({ memory }: SavedVolume): boolean => [...(memory?
 /** What must be on disk before a command runs, so that the next agent can undo it. */
 export function beforeCommand(saved: SavedVolume, command: DrbdCommand): Change {
   const { touched, unlocked, left, unread, paused, mirrors, memory, accused } = saved
-  if (command.kind === 'resume-io' && mirrors?.hasLostAll === true) {
+  if (command.kind === 'resume-io' && (mirrors?.hasLostAll === true || mirrors?.hadNoData === true)) {
     const absent = mirrors.peers.filter((peer) => memory?.get(peer)?.lostAtMs !== undefined && !accused?.has(peer))
     return absent.length > 0 ? { accused: accusedInFull(accused, absent, -Infinity) } : undefined
   }

@@ -34,6 +34,7 @@ export function repairAsJson(saved: SavedVolume): object | undefined {
     lostMarks: listOf(saved.lostMarks),
     mirrors: listOf(mirrors?.peers),
     ...(mirrors?.hasLostAll === true && { hasLostAll: true }),
+    hadNoData: mirrors?.hadNoData,
     late: mirrors?.late && { peer: mirrors.late.peer, markedOn: mirrors.late.markedOn },
     overwritten: listOf(mirrors?.overwritten),
     unread: listOf(saved.unread),
@@ -124,6 +125,7 @@ export function repairOf(saved: SavedVolume, file: Fields, name: string, isSameB
     mirrors: mirrors && {
       peers: [...mirrors],
       hasLostAll: hasLostAll === true,
+      ...(stored['hadNoData'] === true && { hadNoData: true }),
       ...(late && { late }),
       ...(overwritten && { overwritten: [...overwritten] }),
     },
