@@ -219,7 +219,7 @@ export function lateReplicas(
   const settledAtMs = (mirrors.changedAtMs ?? -Infinity) + SUSPICION_SETTLE_MS
   const mayHaveMarks = (report: PeerReport | undefined, peer: string): boolean =>
     report === undefined || report.receivedAtMs < settledAtMs || endTo(report, peer)?.repair?.hasMarks === true
-  // The writer cannot wait for the report of a fenced node.
+  // A suspended writer does not wait for the report of a replica that is fenced or suspect.
   const isGone = (peer: string): boolean => suspended.noData && !isAwaited(peer) && reportOf(peer) === undefined
   const writtenTo = mirrors.hasLostAll ? [] : mirrors.peers.filter((peer) => !isGone(peer))
   const unsettled = [...unread].filter((peer) => writtenTo.some((other) => other !== peer && mayHaveMarks(reportOf(other), peer)))
