@@ -185,6 +185,19 @@ test.each([
   expect([...heldPeers({ ...facts, refusals, reportOf: () => ({ ends, receivedAtMs: 2_000 }) })]).toEqual(held)
 })
 
+test('the hold ends after 30 s if DRBD keeps declining a writer that a snapshot has thawed', () => {
+  const heldAfter = (elapsedMs: number, hasFreezeMode = false) => {
+    const writer = { isPrimary: true, isClient: true }
+    const ends = [
+      storageEntry('a1', { ...writer, isPeerUpToDate: true }),
+      storageEntry('b1', { ...writer, isConnected: false, hasFreezeMode }),
+    ]
+    const nowMs = facts.memory.get('a2').lostAtMs + elapsedMs
+    return [...heldPeers({ ...facts, nowMs, reportOf: () => ({ ends, receivedAtMs: nowMs }) })]
+  }
+  expect([heldAfter(29_999), heldAfter(30_000), heldAfter(30_000, true)]).toEqual([['a1'], [], ['a1']])
+})
+
 test.each<[string, readonly string[], Partial<HoldFacts>, boolean, number]>([
   ['the writer has reached a1', ['a1'], {}, true, 2_000],
   ['a1 lacks the writer too', [], {}, false, 2_000],

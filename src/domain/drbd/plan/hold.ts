@@ -40,6 +40,7 @@ import {
   HOLD_SETTLE_MS,
   MAX_HOLD_MS,
   MAX_WRITER_WAIT_MS,
+  REFUSED_AFTER_MS,
   REPORT_AGE_MS,
   SILENT_BEFORE_LOSS_MS,
   STALLED_AFTER_MS,
@@ -197,7 +198,9 @@ function hasWriterAlone(facts: HoldFacts, { peer }: Connection, writers: readonl
 function needsResyncFirst(facts: HoldFacts, { peer: writer }: Connection): boolean {
   const ends = endsSince(facts, writer, writer) ?? []
   const isThawed = ends.some((end) => end.peer === facts.self && end.isClient && !end.isConnected && !end.hasFreezeMode)
-  return facts.refusals?.has(writer) === true && isThawed && ends.some((end) => end.isPeerUpToDate)
+  // DRBD can also decline each attempt, and never close the connection.
+  const isRefused = facts.refusals?.has(writer) === true || facts.nowMs - heldSinceMs(facts, writer) >= REFUSED_AFTER_MS
+  return isRefused && isThawed && ends.some((end) => end.isPeerUpToDate)
 }
 
 /**
