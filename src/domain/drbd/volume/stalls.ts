@@ -62,8 +62,8 @@ function blocksOtherSource(connection: Connection, { resource, hasResyncLimit }:
 }
 
 /**
- * In a thin pool, a target collects adjacent empty blocks before it writes them, and DRBD 9.3.5 keeps them through a pause. A VM's write to
- * one of them then hangs, and so does the resync from another source. Only a reconnect of the paused source releases them.
+ * In a thin pool, a target collects adjacent empty blocks before it writes them, and DRBD keeps them through a pause. A VM's write to
+ * one of them then hangs, and so does the resync from another source. A reconnect of the paused source releases them.
  */
 function holdsEmptyBlocks(connection: Connection, { resource, previous }: StallReading, resync: ResyncProgress | undefined): boolean {
   if (!isIn(connection, 'PausedSyncT') || isIn(connection, 'SyncTarget')) return false
