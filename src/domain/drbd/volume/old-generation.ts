@@ -2,7 +2,8 @@
  * Follows which replicas a diskless writer writes to. Pure.
  *
  * A writer that continues without a replica starts a new data generation, so DRBD resyncs that replica later. But one that has regained
- * any replica since, or could read none meanwhile, resumes in the old generation (seen on DRBD 9.3.3). A replica that is absent then looks complete at its return, and is not.
+ * any replica since, or could read none meanwhile, resumes in the old generation (seen on DRBD 9.3.3). A replica that is absent then looks
+ * complete at its return, and is not.
  */
 import { isCurrentReplica, type StorageEntry } from '../../../consensus/wire/storage-report.ts'
 import type { ShownResource } from '../adapter/show.ts'
@@ -29,7 +30,7 @@ export interface Mirrors {
   readonly hasLostAll: boolean
   /** It could read none of them at some time since. */
   readonly hadNoData?: true
-  /** When it last resumed after that, or gained a replica. Not saved. */
+  /** When it last resumed after losing all of them, or gained a replica. Not saved. */
   readonly changedAtMs?: number | undefined
   readonly late?: LateReplica | undefined
   /** See `overwrittenTargets`. */
