@@ -2,6 +2,7 @@
 import { describe, expect, test } from 'vitest'
 import { snapshotOf } from '../../../../test/support/drbd-node.ts'
 import { agent, fencing, first, lifeOf, unfencing } from '../../../../test/support/protocol-states.ts'
+import { AWAY, volumeWith } from '../../../../test/support/repair-readings.ts'
 import { recordedStatus, remembered } from '../../../../test/support/survivor-views.ts'
 import { nodeId } from '../../../consensus/protocol/ids.ts'
 import type { StorageEntry, StorageReport } from '../../../consensus/wire/storage-report.ts'
@@ -192,6 +193,19 @@ test.each([false, true])('a fenced node leaves demotions to containment, which p
   pass(500)
   await new Promise(setImmediate)
   expect(commands).toEqual([])
+})
+
+test('the pods of a volume are killed until it is demoted, so that none restarts before the demotion', () => {
+  const stranded = volumeWith({ b1: AWAY }, { role: 'Primary', disk: 'Inconsistent', hasStrandedRequests: true })
+  const { storage, node, pass } = start({ resources: [stranded] })
+  const kill = (): number => storage.pausedVolumes().flatMap(({ onKilled }) => (onKilled ? [onKilled()] : [])).length
+  pass(500)
+  expect(kill()).toBe(1)
+  pass(1_000)
+  expect([kill(), storage.steps().get(stranded.name)]).toMatchObject([1, { command: { kind: 'secondary-force' } }])
+  node.snapshot = { ...node.snapshot, resources: [{ ...stranded, role: 'Secondary' }] }
+  node.notify(node.snapshot)
+  expect(kill()).toBe(0)
 })
 
 test('a slow review is followed by a pause', () => {
