@@ -23,6 +23,7 @@ import type { BitmapUuid } from '../volume/bitmap-uuids.ts'
 import { isFreezing, mayMigrate, optionsOf } from '../volume/freeze-mode.ts'
 import { isRetryDue, type Refusals } from '../volume/refusals.ts'
 import { accusationIn } from '../volume/suspicion.ts'
+import { STALL_CAUSES } from '../volume/stall-causes.ts'
 import { needsReconnect, type Stalls } from '../volume/stalls.ts'
 
 type Run = Extract<NextStep, { kind: 'run' }>
@@ -341,11 +342,11 @@ export function planReconnect(
   const stuck = resource.connections.find((one) => isDue(one) && mayReconnect(one))
   if (stuck === undefined) return undefined
   const { peer, peerNodeId } = stuck
-  const cause = isDiskless(resource) ? `this node has an older data generation than ${peer}` : `the resync with ${peer} makes no progress`
+  const cause = stalls.get(peer)?.cause
   return {
     kind: 'run',
     command: { kind: 'disconnect-force', resource: resource.name, peer, peerNodeId },
-    why: stuck.connectionState === 'Connecting' ? `only ${peer} has completed the handshake` : cause,
+    why: cause === undefined ? `only ${peer} has completed the handshake` : STALL_CAUSES[cause](peer),
   }
 }
 

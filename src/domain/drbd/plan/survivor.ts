@@ -166,7 +166,7 @@ export function planPromotion(view: SurvivorView): NextStep | undefined {
   if (!isIdle || resource.role !== 'Secondary' || hasJustLostPeer(memory)) return undefined
   const detached = resource.connections.find(isDetachedPeer)
   if (detached !== undefined) return planReconnect(view, detached)
-  // DRBD would promote it and leave it Consistent. That peer's agent reconnects it, because only that end has marks (../volume/stalls.ts).
+  // DRBD would promote it and leave it Consistent. That peer's agent reconnects it, because only that end has marks (../volume/stall-causes.ts).
   if (resource.connections.some(isConnectedUpToDate)) return undefined
   return {
     kind: 'run',

@@ -10,7 +10,7 @@ export interface Alarm {
   /**
    * - `path-cut`: the writer is frozen because it lost a live peer, which is not fenced for that.
    * - `replica-skipped`: a replica is suspect.
-   * - `replicas-differ`, `resync-stuck`: see stalls.ts.
+   * - `replicas-differ`, `resync-stuck`: see differing.ts and stalls.ts.
    * - `connection-refused`: see refusals.ts, and `unreadyReplicas` in ../plan/hold.ts.
    */
   readonly kind: 'path-cut' | 'replica-skipped' | 'replicas-differ' | 'resync-stuck' | 'connection-refused'

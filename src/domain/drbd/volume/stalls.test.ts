@@ -6,8 +6,10 @@ import { parseStatus } from '../adapter/status.ts'
 import type { Resource } from '../model.ts'
 import { planReconnect } from '../plan/repair.ts'
 import { alarmsOf } from './alarms.ts'
+import { nextDiffering } from './differing.ts'
 import { nextProgress } from './resync-progress.ts'
-import { isResyncHeldUp, isStuckForGood, nextDiffering, nextStalls, type Stalls } from './stalls.ts'
+import { isResyncHeldUp } from './stall-causes.ts'
+import { isStuckForGood, nextStalls, type Stalls } from './stalls.ts'
 
 const withB1 = (b1: End, own: Parameters<typeof volumeWith>[1] = {}) => volumeWith({ b1, a2: WRITER }, own)
 const stuck = withB1({ replicationState: 'WFBitMapT' }, { disk: 'Outdated' })
@@ -25,6 +27,15 @@ test.each([
   ['is Inconsistent without a resync', withB1({}, { disk: 'Inconsistent' })],
 ])('a replica that %s reconnects after ten seconds', (_, resource) => {
   expect([reconnects(resource, 9_999), reconnects(resource, 10_000)]).toEqual([false, true])
+})
+
+test('the reason for a reconnect is the latest cause, and a new cause does not restart the wait', () => {
+  const unsynced = withB1({ peerDiskState: 'Consistent' })
+  const why = (resource: Resource, stalls: Stalls) => planReconnect({ resource, reportOf: () => [] }, stalls, 10_000)?.why
+  expect([why(stuck, after([stuck, 0])), why(unsynced, after([stuck, 0], [unsynced, 5_000]))]).toEqual([
+    'the exchange of bitmaps with b1 does not end',
+    'the replicas here and on b1 are not in sync, and no resync runs',
+  ])
 })
 
 describe('a diskless node that calls its replicas Consistent', () => {
