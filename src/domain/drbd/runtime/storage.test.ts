@@ -195,15 +195,20 @@ test.each([false, true])('a fenced node leaves demotions to containment, which p
   expect(commands).toEqual([])
 })
 
-test('the pods of a volume are killed until it is demoted, so that none restarts before the demotion', () => {
-  const stranded = volumeWith({ b1: AWAY }, { role: 'Primary', disk: 'Inconsistent', hasStrandedRequests: true })
+const stranded = volumeWith({ b1: AWAY }, { role: 'Primary', disk: 'Inconsistent', hasStrandedRequests: true })
+
+test.each([
+  ['is demoted', { resources: [{ ...stranded, role: 'Secondary' }] }],
+  ['cannot be read', { kind: 'unknown', reason: 'drbdsetup failed' }],
+  ['has no recent reading', { readAtMs: -10_000 }],
+])('the kill of a writer is repeated until its volume %s', (_, change) => {
   const { storage, node, pass } = start({ resources: [stranded] })
   const kill = (): number => storage.pausedVolumes().flatMap(({ onKilled }) => (onKilled ? [onKilled()] : [])).length
   pass(500)
   expect(kill()).toBe(1)
   pass(1_000)
   expect([kill(), storage.steps().get(stranded.name)]).toMatchObject([1, { command: { kind: 'secondary-force' } }])
-  node.snapshot = { ...node.snapshot, resources: [{ ...stranded, role: 'Secondary' }] }
+  node.snapshot = { ...node.snapshot, ...change } as KnownDrbd
   node.notify(node.snapshot)
   expect(kill()).toBe(0)
 })
