@@ -186,16 +186,17 @@ test.each([
 })
 
 test('the hold ends after 30 s if DRBD keeps declining a writer that a snapshot has thawed', () => {
-  const heldAfter = (elapsedMs: number, hasFreezeMode = false) => {
+  const heldAfter = (elapsedMs: number, hasFreezeMode = false, knowsOptions = true) => {
     const writer = { isPrimary: true, isClient: true }
     const ends = [
-      storageEntry('a1', { ...writer, isPeerUpToDate: true }),
+      storageEntry('a1', { ...writer, isPeerUpToDate: true, hasFreezeMode: knowsOptions }),
       storageEntry('b1', { ...writer, isConnected: false, hasFreezeMode }),
     ]
     const nowMs = facts.memory.get('a2').lostAtMs + elapsedMs
     return [...heldPeers({ ...facts, nowMs, reportOf: () => ({ ends, receivedAtMs: nowMs }) })]
   }
   expect([heldAfter(29_999), heldAfter(30_000), heldAfter(30_000, true)]).toEqual([['a1'], [], ['a1']])
+  expect(heldAfter(30_000, false, false), 'the writer may still be frozen').toEqual(['a1'])
 })
 
 test.each<[string, readonly string[], Partial<HoldFacts>, boolean, number]>([

@@ -198,9 +198,11 @@ function hasWriterAlone(facts: HoldFacts, { peer }: Connection, writers: readonl
 function needsResyncFirst(facts: HoldFacts, { peer: writer }: Connection): boolean {
   const ends = endsSince(facts, writer, writer) ?? []
   const isThawed = ends.some((end) => end.peer === facts.self && end.isClient && !end.isConnected && !end.hasFreezeMode)
+  // An agent that cannot read its options reports no freeze mode at any end.
+  const knowsOptions = ends.some((end) => end.hasFreezeMode)
   // DRBD can also decline each attempt, and never close the connection.
-  const isRefused = facts.refusals?.has(writer) === true || facts.nowMs - heldSinceMs(facts, writer) >= REFUSED_AFTER_MS
-  return isRefused && isThawed && ends.some((end) => end.isPeerUpToDate)
+  const mayBeDeclined = knowsOptions && facts.nowMs - heldSinceMs(facts, writer) >= REFUSED_AFTER_MS
+  return (facts.refusals?.has(writer) === true || mayBeDeclined) && isThawed && ends.some((end) => end.isPeerUpToDate)
 }
 
 /**
