@@ -210,6 +210,13 @@ describe('the diskless writer', () => {
     expect(reads({ ...frozen, suspended: { ...frozen.suspended, noData: true } }, { ...isOff, reportOf })).toBeUndefined()
   })
 
+  test('does not read it again after a reading that may have missed its suspension, unless it is about to thaw', () => {
+    const resource = { ...writer(AWAY), mayBeFrozen: true } as const
+    const reportOf = (peer: string) => (peer === 'a1' ? [storageEntry('a2', { isOwnUpToDate: false, repair: {} })] : undefined)
+    const view = viewOf('a2', resource, { ...isOff, reportOf })
+    expect([false, true].map((isAboutToThaw) => planReads(view, isAboutToThaw)?.command.kind)).toEqual([undefined, 'reads-on'])
+  })
+
   test.each([
     ['is silent', undefined],
     ['last reported an UpToDate disk', [storageEntry('a2', { isOwnUpToDate: true })]],
