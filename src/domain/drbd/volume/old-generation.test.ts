@@ -42,6 +42,20 @@ describe('a writer that has lost the only replica that it reads', () => {
     expect(after({ a1: {}, b1: { peerDiskState: 'Diskless' } }).leftOut).toEqual(['b1'])
   })
 
+  test('keeps the other one unread after its return, unless that is suspect or the lost one is incomplete', () => {
+    const late = (ends: Readonly<Record<string, End>>, said: Said = {}, before: Mirrors = { ...mirrors, hadNoData: true }) => {
+      const back = writer({ ...ends, b1: { losses: 1, ...ends['b1'] } })
+      return nextMirrors(before, repairReading('a2', back, { said }), writer(both)).mirrors?.late
+    }
+    expect(late(both)).toMatchObject({ peer: 'a1', markedOn: 'b1' })
+    expect([
+      late(both, { a1: { repair: { suspicion: 'marks' } } }),
+      late({ a1: {}, b1: { peerDiskState: 'Inconsistent' } }),
+      late({ ...both, b2: AWAY }),
+      late(both, {}, mirrors),
+    ]).toEqual([undefined, undefined, undefined, undefined])
+  })
+
   test('saves that accusation before its agent resumes it', () => {
     const memory = new Map([...remembered(['a1'], { lostAtMs: undefined }), ...remembered(['b1'], { lostAtMs: 0 })])
     const accused = (hadNoData?: true) => {

@@ -37,7 +37,10 @@ export interface Mirrors {
   readonly overwritten?: readonly string[] | undefined
 }
 
-/** One of two replicas that caught up during the freeze. It has missed the writes that hung, and only the other one marks those. */
+/**
+ * A replica that may lack writes which only another one has marked. Either it caught up during the freeze, and has missed the writes that
+ * hung. Or the writer waited for its source, whose marks of that loss can hide a write that was missed as the resync ended.
+ */
 interface LateReplica {
   readonly peer: string
   readonly markedOn: string
@@ -153,7 +156,11 @@ function afterReading(
   const unmarked = joined.filter((peer) => mayHaveParted || isApart(peer))
   // A resync target can have such a replica as its source.
   const targets = unmarked.length === 0 ? [] : resyncTargets(resource).filter((peer) => !wasMirror(peer))
-  const [peer, markedOn] = [joined.find((one) => !unmarked.includes(one)), before?.peers[0]]
+  const hasWaited = before?.hadNoData === true && !mayHaveParted && peers.length === 2
+  const isKept = (one: string): boolean =>
+    wasMirror(one) && !wasLost(one, resource, lastWriting) && reportOf(one)?.ends[0]?.repair?.suspicion === undefined
+  const peer = joined.find((one) => !unmarked.includes(one)) ?? (hasWaited ? peers.find(isKept) : undefined)
+  const markedOn = before?.peers.find((one) => one !== peer)
   const late = peer !== undefined && markedOn !== undefined ? { peer, markedOn, resumedAtMs: nowMs } : undefined
   // Without its source, no replica has those writes, and no copy could bring them back.
   const overwritten = peers.some(wasMirror) ? (before?.overwritten ?? []) : []
