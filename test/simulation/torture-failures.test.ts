@@ -15,6 +15,7 @@ import {
   meshSideOn,
   openMesh,
   signalOn,
+  staysConsistent,
   writeToMesh,
 } from '../../src/testbed/sim/world/mesh.ts'
 import { contains } from '../../src/testbed/sim/world/writes.ts'
@@ -216,8 +217,9 @@ test('a VM without any replica does not recover if a snapshot ends meanwhile', a
   expect(site.writers).toEqual([undefined, 'a2', 'a2', 'a2', 'a2', 'a2'])
 })
 
-test('a replica that DRBD refuses after a snapshot during a cut resyncs without waiting for its hold to expire', async () => {
+test.each(['refuses', 'declines'])('a replica that DRBD %s after a snapshot during a cut resyncs before its hold expires', async (how) => {
   const site = await siteOf({ volumes: [{ home: 'a2', replicas: ['a1', 'b1'] }] })
+  endTo(meshSideOn(site.world.volumes[0] as Mesh, A2), B1).declinesIfBehind = how === 'declines'
   await cutStorage(site, 'a1', 'b1', 0)
   await cutStorage(site, 'a2', 'b1', 5_000)
   site.apply({ kind: 'storage', target: 'a2', how: 'snapshot', vm: 0, forMs: 1_000 })
@@ -638,18 +640,34 @@ test('a source that is lost just after its resync gets a full copy, because the 
   expect(site.harm([]).violations).toEqual([])
 })
 
-test('a VM that is cut from its source just after a resync waits for it, and no block is copied', async () => {
+test.each(['Outdated', 'Consistent'])('a VM waits for a source that is cut off and %s just after its resync', async (disk) => {
   const site = await afterResync(0)
   const [volume] = site.world.volumes as [Mesh]
+  const source = Object.assign(meshSideOn(volume, A1), { missesOutdating: disk === 'Consistent' })
   const copiedKib = site.harm([]).copiedKib
   await cutStorage(site, 'a2', 'a1', 3_000)
-  const before = volume.acknowledged
+  const [before, shown] = [volume.acknowledged, staysConsistent(source) ? 'Consistent' : source.disk]
   await site.wait(8_000)
-  const hasWritten = volume.acknowledged !== before
+  const duringCut = [shown, volume.acknowledged !== before]
   site.apply({ kind: 'heal' })
   await site.wait(20_000)
-  expect([hasWritten, site.writers, site.suspects, readsOff(site)]).toEqual([false, ['a2'], [], 0])
+  expect([duringCut, site.writers, site.suspects, readsOff(site)]).toEqual([[disk, false], ['a2'], [], 0])
   expect(site.harm([])).toMatchObject({ violations: [], copiedKib })
+})
+
+test('a resync target is not read, and is repaired, if its source has marks for it after a cut from the VM', async () => {
+  const site = await afterResync(0)
+  const [volume] = site.world.volumes as [Mesh]
+  await cutStorage(site, 'a2', 'a1', 3_000)
+  // The model clears the marks of the writer's last writes, which DRBD keeps here.
+  const end = Object.assign(endTo(meshSideOn(volume, A1), B1), { marks: 1 })
+  await site.wait(2_000)
+  site.apply({ kind: 'heal' })
+  await site.wait(8_000)
+  const beforeRepair = [site.writers, readsOff(site)]
+  await site.wait(60_000)
+  const alarms = site.world.nodes.flatMap(({ storage }) => storage.runtime.status().alarms)
+  expect([beforeRepair, end.marks, alarms, readsOff(site), site.harm([]).violations]).toEqual([[['a2'], 1], 0, [], 0, []])
 })
 
 test.each([

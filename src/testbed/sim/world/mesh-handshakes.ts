@@ -31,6 +31,7 @@ export function meet(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): 
   if (atA.isBlocked || atB.isBlocked || !events.isConnectDue() || isDeclined(mesh, a, b) || isDeclined(mesh, b, a)) return
   for (const side of [a, b]) if (isConsistentSource(side === a ? b : a)) beginGeneration(mesh, side)
   if (allowsTwoPrimaries(mesh, a) !== allowsTwoPrimaries(mesh, b) || refuses(mesh, a, b) || refuses(mesh, b, a)) {
+    if (atA.declinesIfBehind === true || atB.declinesIfBehind === true) return
     for (const end of [atA, atB]) end.connection = 'StandAlone'
     mesh.changes += 1
     return

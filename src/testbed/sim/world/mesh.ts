@@ -62,6 +62,8 @@ export interface MeshEnd {
   isHalfOpen?: boolean
   /** A snapshot's `resume-io` has begun a data generation without the peer. See `refuses` in mesh-handshakes.ts. */
   hasMissedGeneration?: boolean
+  /** Seen on DRBD 9.3.3: the writer declines each handshake with that peer, and never closes the connection. Only scenarios set it. */
+  declinesIfBehind?: boolean
   /** After a resync to the peer, it has kept its bitmap UUID. Their next resync copies every block, unless they reconnect as equals first. */
   hasStaleUuid?: boolean
   /** Since when a split brain keeps the two apart; otherwise Infinity. */
@@ -123,6 +125,11 @@ export interface MeshSide {
   isAsking: boolean
   /** It has made no connection since it lost a Primary. */
   hasJustLostWriter?: boolean
+  /**
+   * Seen on DRBD 9.3.3: if a writer that reads no other replica notices the loss first, only that writer takes this one for Outdated. It
+   * stays Consistent until it loses the other replica too, so no agent sees it rise. Only scenarios set it.
+   */
+  missesOutdating?: boolean
   /** Its satellite pod, and with it the network namespace of its connections, is gone until then. */
   withoutNetworkUntilMs: number | undefined
   /** Completed resyncs to this side. */
