@@ -655,19 +655,34 @@ test.each(['Outdated', 'Consistent'])('a VM waits for a source that is cut off a
   expect(site.harm([])).toMatchObject({ violations: [], copiedKib })
 })
 
-test('a resync target is not read, and is repaired, if its source has marks for it after a cut from the VM', async () => {
+test('a resync target is repaired without an operator if the source that the VM waited for keeps marks for it', async () => {
   const site = await afterResync(0)
-  const [volume] = site.world.volumes as [Mesh]
   await cutStorage(site, 'a2', 'a1', 3_000)
   // The model clears the marks of the writer's last writes, which DRBD keeps here.
-  const end = Object.assign(endTo(meshSideOn(volume, A1), B1), { marks: 1 })
+  const end = Object.assign(endTo(meshSideOn(site.world.volumes[0] as Mesh, A1), B1), { marks: 1 })
+  // The source is suspect for a moment at its return, and a copy in that time would clear them.
+  site.apply({ kind: 'suspension', isSuspended: true })
   await site.wait(2_000)
   site.apply({ kind: 'heal' })
   await site.wait(8_000)
-  const beforeRepair = [site.writers, readsOff(site)]
+  const beforeRepair = [site.writers, site.suspects, readsOff(site)]
+  site.apply({ kind: 'suspension', isSuspended: false })
   await site.wait(60_000)
   const alarms = site.world.nodes.flatMap(({ storage }) => storage.runtime.status().alarms)
-  expect([beforeRepair, end.marks, alarms, readsOff(site), site.harm([]).violations]).toEqual([[['a2'], 1], 0, [], 0, []])
+  expect([beforeRepair, end.marks, alarms, readsOff(site), site.harm([]).violations]).toEqual([[['a2'], [], 1], 0, [], 0, []])
+})
+
+test('a VM continues on the resync target if the source that it waited for loses power just after its return', async () => {
+  const site = await afterResync(0)
+  const [volume] = site.world.volumes as [Mesh]
+  meshSideOn(volume, A1).missesOutdating = true
+  await cutStorage(site, 'a2', 'a1', 5_000)
+  const before = volume.acknowledged
+  site.apply({ kind: 'heal' })
+  const hasResumed = await site.waitUntil(() => volume.acknowledged !== before, 30_000)
+  site.apply({ kind: 'power-off', target: 'a1' })
+  await site.wait(60_000)
+  expect([hasResumed, site.writers, site.suspects, site.harm([]).violations]).toEqual([true, ['a2'], [], []])
 })
 
 test.each([

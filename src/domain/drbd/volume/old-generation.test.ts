@@ -2,7 +2,11 @@ import { describe, expect, test } from 'vitest'
 import { AWAY, type End, repairReading, type Said, volumeWith } from '../../../../test/support/repair-readings.ts'
 import { keptAfter } from '../../../../test/support/drbd-node.ts'
 import { remembered } from '../../../../test/support/survivor-views.ts'
-import { beforeCommand } from './saved-volume.ts'
+import { storageEntry } from '../../../../test/support/storage-entry.ts'
+import type { StorageEntry } from '../../../consensus/wire/storage-report.ts'
+import type { Resource } from '../model.ts'
+import { beforeCommand, NEW_VOLUME } from './saved-volume.ts'
+import { repairAsJson } from './state-file-repair.ts'
 import { lateReplicas, type Mirrors, nextMirrors, unseenCompletions } from './old-generation.ts'
 
 /** The replicas that the diskless writer a2 has left out after these readings. The last one is not frozen. */
@@ -53,7 +57,38 @@ describe('a writer that has lost the only replica that it reads', () => {
       late({ a1: {}, b1: { peerDiskState: 'Inconsistent' } }),
       late({ ...both, b2: AWAY }),
       late(both, {}, mirrors),
-    ]).toEqual([undefined, undefined, undefined, undefined])
+      late(both, {}, { ...mirrors, hadNoData: true, hasLostAll: true }),
+    ]).toEqual([undefined, undefined, undefined, undefined, undefined])
+  })
+
+  describe('and has regained it', () => {
+    const watching: Mirrors = { ...mirrors, late: { peer: 'a1', markedOn: 'b1', isPrecaution: true, resumedAtMs: 0 } }
+    const after = (resource: Resource, nowMs: number, end: Partial<StorageEntry> = {}) => {
+      const ends = [storageEntry('a1', { repair: { hasMarks: true }, ...end })]
+      const reportOf = (peer: string) => (peer === 'b1' ? { ends, receivedAtMs: nowMs } : undefined)
+      const next = nextMirrors(watching, { ...repairReading('a2', resource, { nowMs }), reportOf }, writer(both))
+      return [next.leftOut, next.mirrors?.late?.peer]
+    }
+
+    test('accuses the other one if marks for it last for 13 s', () => {
+      expect([13_000, 13_001].map((nowMs) => after(writer(both), nowMs))).toEqual([
+        [[], 'a1'],
+        [['a1'], undefined],
+      ])
+    })
+
+    test.each([
+      ['the marks are gone', after(writer(both), 13_001, { repair: {} })],
+      ['the replica with the marks is suspect', after(writer(both), 13_001, { isOwnUpToDate: false })],
+      ['that replica is lost again', after(writer(onlyA1, true), 1_000)],
+      ['the VM stops', after({ ...writer(both), role: 'Secondary' }, 1_000)],
+    ])('accuses nothing if %s', (_, result) => {
+      expect(result).toEqual([[], undefined])
+    })
+
+    test('does not save that, because a new process would take it for a missed write', () => {
+      expect(repairAsJson({ ...NEW_VOLUME, mirrors: watching })).toMatchObject({ mirrors: ['a1', 'b1'], late: undefined })
+    })
   })
 
   test('saves that accusation before its agent resumes it', () => {
