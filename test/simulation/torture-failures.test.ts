@@ -655,21 +655,30 @@ test.each(['Outdated', 'Consistent'])('a VM waits for a source that is cut off a
   expect(site.harm([])).toMatchObject({ violations: [], copiedKib })
 })
 
-test('a resync target is repaired without an operator if the source that the VM waited for keeps marks for it', async () => {
+test('an operator is called if the source that a VM waited for keeps marks for its target', async () => {
   const site = await afterResync(0)
   await cutStorage(site, 'a2', 'a1', 3_000)
   // The model clears the marks of the writer's last writes, which DRBD keeps here.
-  const end = Object.assign(endTo(meshSideOn(site.world.volumes[0] as Mesh, A1), B1), { marks: 1 })
+  endTo(meshSideOn(site.world.volumes[0] as Mesh, A1), B1).marks = 1
   // The source is suspect for a moment at its return, and a copy in that time would clear them.
   site.apply({ kind: 'suspension', isSuspended: true })
   await site.wait(2_000)
   site.apply({ kind: 'heal' })
   await site.wait(8_000)
-  const beforeRepair = [site.writers, site.suspects, readsOff(site)]
   site.apply({ kind: 'suspension', isSuspended: false })
-  await site.wait(60_000)
-  const alarms = site.world.nodes.flatMap(({ storage }) => storage.runtime.status().alarms)
-  expect([beforeRepair, end.marks, alarms, readsOff(site), site.harm([]).violations]).toEqual([[['a2'], [], 1], 0, [], 0, []])
+  await site.wait(15_000)
+  const alarms = site.world.nodes.flatMap(({ storage }) => storage.runtime.status().alarms.map(({ kind }) => kind))
+  expect([site.writers, alarms, site.harm([]).violations]).toEqual([['a2'], ['replicas-differ'], []])
+})
+
+test('a VM resumes after a long cut from a source that stayed Consistent', async () => {
+  const site = await afterResync(0)
+  meshSideOn(site.world.volumes[0] as Mesh, A1).missesOutdating = true
+  await cutStorage(site, 'a2', 'a1', 40_000)
+  const duringCut = site.writers
+  site.apply({ kind: 'heal' })
+  await site.wait(20_000)
+  expect([duringCut, site.writers, site.suspects, site.harm([]).violations]).toEqual([[undefined], ['a2'], [], []])
 })
 
 test('a VM continues on the resync target if the source that it waited for loses power just after its return', async () => {

@@ -2,11 +2,7 @@ import { describe, expect, test } from 'vitest'
 import { AWAY, type End, repairReading, type Said, volumeWith } from '../../../../test/support/repair-readings.ts'
 import { keptAfter } from '../../../../test/support/drbd-node.ts'
 import { remembered } from '../../../../test/support/survivor-views.ts'
-import { storageEntry } from '../../../../test/support/storage-entry.ts'
-import type { StorageEntry } from '../../../consensus/wire/storage-report.ts'
-import type { Resource } from '../model.ts'
-import { beforeCommand, NEW_VOLUME } from './saved-volume.ts'
-import { repairAsJson } from './state-file-repair.ts'
+import { beforeCommand } from './saved-volume.ts'
 import { lateReplicas, type Mirrors, nextMirrors, unseenCompletions } from './old-generation.ts'
 
 /** The replicas that the diskless writer a2 has left out after these readings. The last one is not frozen. */
@@ -44,51 +40,6 @@ describe('a writer that has lost the only replica that it reads', () => {
     const after = (ends: Readonly<Record<string, End>>) => nextMirrors(waiting, repairReading('a2', writer(ends)), undefined)
     expect([after(onlyA1).leftOut, after(both).leftOut, after(both).mirrors?.hadNoData]).toEqual([['b1'], [], undefined])
     expect(after({ a1: {}, b1: { peerDiskState: 'Diskless' } }).leftOut).toEqual(['b1'])
-  })
-
-  test('keeps the other one unread after its return, unless that is suspect or the lost one is incomplete', () => {
-    const late = (ends: Readonly<Record<string, End>>, said: Said = {}, before: Mirrors = { ...mirrors, hadNoData: true }) => {
-      const back = writer({ ...ends, b1: { losses: 1, ...ends['b1'] } })
-      return nextMirrors(before, repairReading('a2', back, { said }), writer(both)).mirrors?.late
-    }
-    expect(late(both)).toMatchObject({ peer: 'a1', markedOn: 'b1' })
-    expect([
-      late(both, { a1: { repair: { suspicion: 'marks' } } }),
-      late({ a1: {}, b1: { peerDiskState: 'Inconsistent' } }),
-      late({ ...both, b2: AWAY }),
-      late(both, {}, mirrors),
-      late(both, {}, { ...mirrors, hadNoData: true, hasLostAll: true }),
-    ]).toEqual([undefined, undefined, undefined, undefined, undefined])
-  })
-
-  describe('and has regained it', () => {
-    const watching: Mirrors = { ...mirrors, late: { peer: 'a1', markedOn: 'b1', isPrecaution: true, resumedAtMs: 0 } }
-    const after = (resource: Resource, nowMs: number, end: Partial<StorageEntry> = {}) => {
-      const ends = [storageEntry('a1', { repair: { hasMarks: true }, ...end })]
-      const reportOf = (peer: string) => (peer === 'b1' ? { ends, receivedAtMs: nowMs } : undefined)
-      const next = nextMirrors(watching, { ...repairReading('a2', resource, { nowMs }), reportOf }, writer(both))
-      return [next.leftOut, next.mirrors?.late?.peer]
-    }
-
-    test('accuses the other one if marks for it last for 13 s', () => {
-      expect([13_000, 13_001].map((nowMs) => after(writer(both), nowMs))).toEqual([
-        [[], 'a1'],
-        [['a1'], undefined],
-      ])
-    })
-
-    test.each([
-      ['the marks are gone', after(writer(both), 13_001, { repair: {} })],
-      ['the replica with the marks is suspect', after(writer(both), 13_001, { isOwnUpToDate: false })],
-      ['that replica is lost again', after(writer(onlyA1, true), 1_000)],
-      ['the VM stops', after({ ...writer(both), role: 'Secondary' }, 1_000)],
-    ])('accuses nothing if %s', (_, result) => {
-      expect(result).toEqual([[], undefined])
-    })
-
-    test('does not save that, because a new process would take it for a missed write', () => {
-      expect(repairAsJson({ ...NEW_VOLUME, mirrors: watching })).toMatchObject({ mirrors: ['a1', 'b1'], late: undefined })
-    })
   })
 
   test('saves that accusation before its agent resumes it', () => {

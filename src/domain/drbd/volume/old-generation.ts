@@ -37,15 +37,10 @@ export interface Mirrors {
   readonly overwritten?: readonly string[] | undefined
 }
 
-/**
- * A replica that may lack writes which only another one has marked. Either it caught up during the freeze, and has missed the writes that
- * hung. Or the writer waited for its source, whose marks of that loss can hide a write that was missed as the resync ended.
- */
+/** One of two replicas that caught up during the freeze. It has missed the writes that hung, and only the other one marks those. */
 interface LateReplica {
   readonly peer: string
   readonly markedOn: string
-  /** The second case. It is probably complete, so only lasting marks of a sound replica accuse it. Such a record is not saved. */
-  readonly isPrecaution?: true
   /** Not saved. A new process counts from its first reading. */
   readonly resumedAtMs?: number
 }
@@ -86,12 +81,9 @@ export function nextMirrors(
   const settledAtMs = resumedAtMs + SUSPICION_SETTLE_MS
   const isAccountedFor = endTo(report, peer)?.repair?.hasMarks !== true || reportOf(peer)?.ends[0]?.repair?.suspicion !== undefined
   const isSettled = report !== undefined && report.receivedAtMs >= settledAtMs && isAccountedFor
-  const isWatched = isWriter && !wasLost(markedOn, resource, lastWriting)
-  const isOver = isSettled || !isWatched || nowMs > settledAtMs + REPORT_AGE_MS
-  const hasLastingMarks = isWatched && !isAccountedFor && report?.ends[0]?.isOwnUpToDate === true
-  const isAccused = isOver && (before.late.isPrecaution ? hasLastingMarks : !isSettled)
-  const late = isOver ? undefined : { ...before.late, resumedAtMs }
-  return { mirrors: next.mirrors && { ...next.mirrors, late }, leftOut: isAccused ? [...next.leftOut, peer] : next.leftOut }
+  const isUnwatched = !isSettled && (!isWriter || wasLost(markedOn, resource, lastWriting) || nowMs > settledAtMs + REPORT_AGE_MS)
+  const late = isSettled || isUnwatched ? undefined : { peer, markedOn, resumedAtMs }
+  return { mirrors: next.mirrors && { ...next.mirrors, late }, leftOut: isUnwatched ? [...next.leftOut, peer] : next.leftOut }
 }
 
 /**
@@ -161,15 +153,8 @@ function afterReading(
   const unmarked = joined.filter((peer) => mayHaveParted || isApart(peer))
   // A resync target can have such a replica as its source.
   const targets = unmarked.length === 0 ? [] : resyncTargets(resource).filter((peer) => !wasMirror(peer))
-  const hasWaited = before?.hadNoData === true && !hasLostAll && !mayHaveParted && peers.length === 2
-  const isKept = (one: string): boolean =>
-    wasMirror(one) && !wasLost(one, resource, lastWriting) && reportOf(one)?.ends[0]?.repair?.suspicion === undefined
-  const peer = joined.find((one) => !unmarked.includes(one)) ?? (hasWaited ? peers.find(isKept) : undefined)
-  const markedOn = before?.peers.find((one) => one !== peer)
-  const late: LateReplica | undefined =
-    peer !== undefined && markedOn !== undefined
-      ? { peer, markedOn, resumedAtMs: nowMs, ...(wasMirror(peer) && { isPrecaution: true }) }
-      : undefined
+  const [peer, markedOn] = [joined.find((one) => !unmarked.includes(one)), before?.peers[0]]
+  const late = peer !== undefined && markedOn !== undefined ? { peer, markedOn, resumedAtMs: nowMs } : undefined
   // Without its source, no replica has those writes, and no copy could bring them back.
   const overwritten = peers.some(wasMirror) ? (before?.overwritten ?? []) : []
   return { mirrors: { peers, hasLostAll: false, changedAtMs, late }, leftOut: [...absent, ...unmarked, ...targets, ...overwritten] }

@@ -35,7 +35,7 @@ export function repairAsJson(saved: SavedVolume): object | undefined {
     mirrors: listOf(mirrors?.peers),
     ...(mirrors?.hasLostAll === true && { hasLostAll: true }),
     hadNoData: mirrors?.hadNoData,
-    late: mirrors?.late && !mirrors.late.isPrecaution ? { peer: mirrors.late.peer, markedOn: mirrors.late.markedOn } : undefined,
+    late: mirrors?.late && { peer: mirrors.late.peer, markedOn: mirrors.late.markedOn },
     overwritten: listOf(mirrors?.overwritten),
     unread: listOf(saved.unread),
     paused: listOf(saved.paused),

@@ -69,7 +69,7 @@ function isNewestOfAll(mesh: Mesh, side: MeshSide): boolean {
  * freeze. One that is outdated in a later handshake does not.
  */
 function outdate(mesh: Mesh, side: MeshSide): void {
-  if (side.missesOutdating !== true) side.disk = 'Outdated'
+  if (side.missesOutdating !== true || side.hasJustLostWriter !== true) side.disk = 'Outdated'
   else for (const end of side.ends) if (end.connection === 'Connected') end.owesReconciliation = 'alone'
   if (mesh.hasReconnectRaces !== true || side.hasJustLostWriter !== true) return
   for (const writer of linkedPeers(mesh, side).flatMap((peer) => linkedPeers(mesh, peer))) {
