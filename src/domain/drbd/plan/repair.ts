@@ -270,7 +270,7 @@ export function planReads(view: RepairView, isAboutToThaw: boolean, mayHaveLost 
     // LINSTOR's adjust turns reads on again.
     if (isUnwanted && !mayBeLast && optionsOf(shown, connection)?.allowRemoteRead === true)
       return { kind: 'run', command: { kind: 'reads-off', ...target }, why: `the replica on ${peer} may lack writes` }
-    // Such a reading may not show yet that the writer waits for its source.
+    // A reading from during a loss may not show yet that the writer waits for its source.
     if (!isUnwanted && unread.has(peer) && (isAboutToThaw || resource.mayBeFrozen !== true))
       return { kind: 'run', command: { kind: 'reads-on', ...target }, why: `the replica on ${peer} may be read again` }
   }
