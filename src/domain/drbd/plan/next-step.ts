@@ -36,7 +36,7 @@ export function nextStep(facts: PlanFacts, snapshot: KnownDrbd, resource: Resour
   const { membership } = state.durable
   if (state.process.broken) return { kind: 'wait', reason: 'this agent has an internal error and must be restarted' }
   if (!membership || !isReliable(state)) return { kind: 'wait', reason: 'the current membership is not saved yet' }
-  if (facts.isKilled && resource.role === 'Primary')
+  if (facts.isKilled)
     return { kind: 'run', command: { kind: 'secondary-force', resource: resource.name }, why: 'its killed pods still have it open' }
   const isFenced = fencedNodes(membership).includes(state.self.node)
   const step = isFenced ? planLoser(connectionView(facts, membership, resource)) : planUnfenced(facts, membership, resource, snapshot)
