@@ -21,7 +21,7 @@ import {
 import { announceRise, isDetached, resyncSources } from './mesh-disks.ts'
 import type { MeshEvents } from './mesh-events.ts'
 import { clearMarks, saveMarks } from './mesh-losses.ts'
-import { reconciliationSource } from './mesh-reconciliation.ts'
+import { beginReconciliation } from './mesh-reconciliation.ts'
 import { contains, startGeneration } from './writes.ts'
 
 export function meet(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): void {
@@ -268,9 +268,6 @@ function fits(mesh: Mesh, user: MeshSide, replica: MeshSide): boolean {
   return isBehind
 }
 
-/** On DRBD 9.3.5, a few blocks took about 200 ms. */
-const RECONCILIATION_MS = 200
-
 /** @returns whether they connect. */
 function joinDisks(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): boolean {
   const target = targetOf(mesh, a, b, events)
@@ -282,11 +279,7 @@ function joinDisks(mesh: Mesh, a: MeshSide, b: MeshSide, events: MeshEvents): bo
   // Two resync targets keep their marks for the source.
   if (target === undefined && a.disk === 'Inconsistent') return true
   if (target === undefined) {
-    const source = reconciliationSource(mesh, a, b)
-    if (source) {
-      Object.assign(source === a ? b : a, { disk: 'Inconsistent', syncSource: source.node, syncedAtMs: events.nowMs + RECONCILIATION_MS })
-      return true
-    }
+    if (beginReconciliation(mesh, a, b, events.nowMs)) return true
     for (const side of [a, b]) if (hasGap(side)) side.isGapHidden = true
     if (mesh.hasNewHandshake !== true || [a.disk, b.disk].some((disk) => disk !== 'Consistent')) clearMarks(mesh, a, b)
     return true

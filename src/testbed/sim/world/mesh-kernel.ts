@@ -4,12 +4,14 @@ import { reviewDisk } from './mesh-disks.ts'
 import type { MeshEvents } from './mesh-events.ts'
 import { meet } from './mesh-handshakes.ts'
 import { isSilent, watch } from './mesh-losses.ts'
+import { reconcileAfterDemotion } from './mesh-reconciliation.ts'
 import { contains } from './writes.ts'
 
 /** One round of the kernels' timers. */
 export function turnMesh(mesh: Mesh, events: MeshEvents): void {
   const up = mesh.sides.filter((side) => side.isUp && events.isAwake(side.node))
   for (const side of up) for (const end of side.ends) if (end.connection === 'Connected') watch(mesh, side, end, events)
+  for (const side of up) if (side.hasSeenDemotion === true) reconcileAfterDemotion(mesh, side, events.nowMs)
   const undecided = up.filter(({ disk }) => disk === 'Consistent')
   for (const [i, a] of up.entries()) for (const b of up.slice(i + 1)) meet(mesh, a, b, events)
   for (const side of up) if (side.disk !== 'Diskless') reviewDisk(mesh, side, events)

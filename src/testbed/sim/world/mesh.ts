@@ -123,6 +123,8 @@ export interface MeshSide {
   hangsAt?: readonly number[]
   /** It lost a Primary, and shows its disk as Consistent until every connected peer answers or times out. */
   isAsking: boolean
+  /** A peer has given up the Primary role since the kernel's last turn. */
+  hasSeenDemotion?: boolean
   /** It has made no connection since it lost a Primary. */
   hasJustLostWriter?: boolean
   /**
@@ -533,6 +535,7 @@ export function closeMesh(mesh: Mesh, node: number, reaches = (_peer: number): b
     if (end) end.isPeerPrimary = false
   }
   if (side.isPrimary) for (const one of [side, ...linkedPeers(mesh, side)]) signal(mesh, one, 'demoted')
+  for (const peer of linkedPeers(mesh, side)) peer.hasSeenDemotion ||= side.isPrimary && reaches(peer.node)
   mesh.changes += 1
   side.isPrimary = side.mayMissGeneration = false
   side.isFrozen = false
