@@ -6,6 +6,7 @@ import { attachUser, runMeshCommand } from '../../src/testbed/sim/world/mesh-cha
 import { loseEnd } from '../../src/testbed/sim/world/mesh-losses.ts'
 import {
   awaitsOutdatedReplica,
+  closeMesh,
   endTo,
   hasGap,
   isReadByWriter,
@@ -195,6 +196,24 @@ async function afterNewDiskDuringFreeze(isAgentDown: boolean): Promise<Site> {
   await site.wait(120_000)
   return site
 }
+
+test.each([
+  ['is not overwritten by a suspect one that has marks', false],
+  ['is overwritten by a suspect one that has marks, if repairs are suspended', true],
+])('when its VM stops on newer DRBD, a sound replica %s', async (_, isSuspended) => {
+  const site = await withSuspectsOnB1({ hasNewHandshake: true })
+  await site.wait(20_000)
+  const waiting = site.world.volumes.filter((volume) => meshSideOn(volume, B1).disk === 'UpToDate')
+  site.apply({ kind: 'suspension', isSuspended })
+  // DRBD keeps the marks of b1's power loss, which the model has cleared. A running agent would take new marks for missed writes.
+  site.apply({ kind: 'leave', target: 'b1', backMs: 2_000 })
+  await site.wait(1_000)
+  for (const volume of waiting) endTo(meshSideOn(volume, B1), A1).marks = 1
+  await site.wait(30_000)
+  for (const volume of waiting) closeMesh(volume, A2, () => true)
+  await site.wait(2_000)
+  expect(waiting.map((volume) => hasGap(meshSideOn(volume, A1)))).toEqual(Array(5).fill(isSuspended))
+})
 
 test('a frozen VM is restarted if its pending write can reach only a new disk', async () => {
   const site = await afterNewDiskDuringFreeze(false)

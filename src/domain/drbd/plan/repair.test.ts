@@ -72,6 +72,14 @@ describe('a1 repairs the suspect replica on b1', () => {
     expect(copies).toEqual(['invalidate-remote pvc-1 1 0 --reset-bitmap=no', undefined])
   })
 
+  test('also if only the waiting replica has marks, because newer DRBD would copy those from it', () => {
+    const waiting = (hasMarks?: true) => ({ mayCopyInFull: () => false, reportOf: reporting({ suspicion: 'full', hasMarks }) })
+    expect([copy('full', {}, waiting(true)), copy('full', {}, waiting())]).toEqual([
+      'invalidate-remote pvc-1 1 0 --reset-bitmap=no',
+      undefined,
+    ])
+  })
+
   test('but not with those of a waiting replica that is Outdated, or that has an earlier source', () => {
     const waiting = { mayCopyInFull: () => false }
     const reportOf = () => ['a0', 'a1', 'a2'].map((peer) => storageEntry(peer, { repair: { suspicion: 'full' } }))

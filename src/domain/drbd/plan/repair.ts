@@ -79,7 +79,7 @@ export function planCopy(view: RepairView): Run | undefined {
   if (resource.connections.some(accusesThis)) return undefined
   const targets = resource.connections.filter((one) => isReadyForCopy(view, one))
   const inFull = targets.find((one) => mayCopyAll(view, one))
-  // Marks cannot wait for the turn. If the writer is lost, DRBD may copy those blocks from the suspect, and so erase their writes.
+  // Marks cannot wait for the turn. If the writer is lost or stops, DRBD may copy those blocks from the suspect, and so erase their writes.
   const marked = targets.find((one) => one !== inFull && mayCopyMarks(view, one))
   const kept = targets.find((one) => mayCopyKeptMarks(view, one))
   const target = marked ?? inFull ?? kept
@@ -125,11 +125,12 @@ function mayCopyMarks(view: RepairView, connection: Connection): boolean {
   const { suspicion, hasMarks = false } = repairOf(view, peer)
   const isOrdered = view.lastCopy?.kind === 'copy-marked' && view.lastCopy.peer === peer
   const ends = view.reportOf(peer) ?? []
+  const isMarked = hasMarks || markedKib(connection) > 0
   // An Outdated replica that needs a full copy gets no writes, and would become readable.
   const isDue =
     suspicion === 'marks'
-      ? hasMarks || markedKib(connection) > 0 || hasHangingWrite(view, peer)
-      : suspicion === 'full' && markedKib(connection) > 0 && isConnectedUpToDate(connection) && isFirstSource(view, ends)
+      ? isMarked || hasHangingWrite(view, peer)
+      : suspicion === 'full' && isMarked && isConnectedUpToDate(connection) && isFirstSource(view, ends)
   return isDue && !isOrdered && reachesWriters(view, ends)
 }
 
