@@ -80,6 +80,14 @@ describe('a1 repairs the suspect replica on b1', () => {
     ])
   })
 
+  test('but not if that replica doubts a1, or the agent of the writer is silent', () => {
+    const repair = { suspicion: 'full', hasMarks: true } as const
+    const doubting = () => [storageEntry('a1', { repair, isPeerUpToDate: false }), storageEntry('a2', { repair })]
+    const withoutWriter = (node: string) => (node === 'a2' ? undefined : reporting(repair)())
+    const copies = [doubting, withoutWriter].map((reportOf) => copy('full', {}, { mayCopyInFull: () => false, reportOf }))
+    expect(copies).toEqual([undefined, undefined])
+  })
+
   test('but not with those of a waiting replica that is Outdated, or that has an earlier source', () => {
     const waiting = { mayCopyInFull: () => false }
     const reportOf = () => ['a0', 'a1', 'a2'].map((peer) => storageEntry(peer, { repair: { suspicion: 'full' } }))

@@ -125,14 +125,19 @@ function mayCopyMarks(view: RepairView, connection: Connection): boolean {
   const { suspicion, hasMarks = false } = repairOf(view, peer)
   const isOrdered = view.lastCopy?.kind === 'copy-marked' && view.lastCopy.peer === peer
   const ends = view.reportOf(peer) ?? []
-  const isMarked = hasMarks || markedKib(connection) > 0
+  const isMarked = markedKib(connection) > 0 || (hasMarks && isUndisputed(view, ends))
   // An Outdated replica that needs a full copy gets no writes, and would become readable.
   const isDue =
     suspicion === 'marks'
-      ? isMarked || hasHangingWrite(view, peer)
+      ? hasMarks || isMarked || hasHangingWrite(view, peer)
       : suspicion === 'full' && isMarked && isConnectedUpToDate(connection) && isFirstSource(view, ends)
   return isDue && !isOrdered && reachesWriters(view, ends)
 }
+
+/** A suspect's own marks can be writes that this replica has missed. Its agent or the writer's then accuses this one. */
+const isUndisputed = ({ resource, self, reportOf }: RepairView, ends: readonly StorageEntry[]): boolean =>
+  ends.some((end) => end.peer === self && end.isPeerUpToDate) &&
+  resource.connections.every(({ peer, peerRole }) => peerRole !== 'Primary' || reportOf(peer) !== undefined)
 
 /** Both replicas are current, so they differ only in writes that were never acknowledged. This waits until a suspicion would have shown. */
 function mayCopyKeptMarks(view: RepairView, connection: Connection): boolean {
