@@ -30,6 +30,20 @@ test('a writer that has kept a replica starts a new generation, so DRBD resyncs 
   expect(leftOut(both, onlyA1, onlyA1)).toEqual([])
 })
 
+test('a third replica that caught up during a freeze is left out, even if it has fallen behind again by the thaw', () => {
+  const leftOutAfter = (b2: End, own: { hasFrozenRequests?: true } = { hasFrozenRequests: true }) => {
+    const writer = (ends: Readonly<Record<string, End>>, change = {}) => volumeWith(ends, { role: 'Primary', disk: 'Diskless', ...change })
+    const frozen = (end: End) => repairReading('a2', writer({ a1: {}, b1: AWAY, b2: end }, { isFrozen: true, ...own }))
+    const mirrors = [b2, AWAY].reduce<Mirrors | undefined>((before, end) => nextMirrors(before, frozen(end), undefined).mirrors, {
+      peers: ['a1', 'b1'],
+      hasLostAll: false,
+    })
+    const thawed = repairReading('a2', writer({ a1: {}, b1: { losses: 1 }, b2: AWAY }))
+    return nextMirrors(mirrors, thawed, writer({ ...both, b2: AWAY })).leftOut
+  }
+  expect([leftOutAfter({}), leftOutAfter({ peerDiskState: 'Inconsistent' }), leftOutAfter({}, {})]).toEqual([['b2'], [], []])
+})
+
 describe('a writer that has lost the only replica that it reads', () => {
   const mirrors = { peers: ['a1', 'b1'], hasLostAll: false }
   const writer = (ends: Readonly<Record<string, End>>, noData = false) =>

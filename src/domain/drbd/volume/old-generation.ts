@@ -33,7 +33,7 @@ export interface Mirrors {
   /** When it last resumed after losing all of them, or gained a replica. Not saved. */
   readonly changedAtMs?: number | undefined
   readonly late?: LateReplica | undefined
-  /** See `overwrittenTargets`. */
+  /** The replicas that may never get its pending writes. See `overwrittenTargets` and `caughtUpReplicas`. */
   readonly overwritten?: readonly string[] | undefined
 }
 
@@ -91,10 +91,10 @@ export function nextMirrors(
  * source never got. The resync overwrites it, and at the thaw DRBD sends it only to the source, and marks nothing.
  */
 function overwrittenTargets(
-  { peers, overwritten = [] }: Mirrors,
+  { peers }: Mirrors,
   { resource, reportOf, nowMs }: RepairReading,
   memory: ReplicaMemory | undefined,
-): readonly string[] | undefined {
+): readonly string[] {
   const firstLossAtMs = Math.min(...peers.map((peer) => lostAtMsOf(memory, peer, nowMs)))
   const isOverwritten = (one: Connection): boolean => {
     const [lostAtMs, report] = [lostAtMsOf(memory, one.peer, nowMs), reportOf(one.peer)]
@@ -104,9 +104,28 @@ function overwrittenTargets(
     const hasSource = report.receivedAtMs > lostAtMs + CUT_SPREAD_MS && peers.some((peer) => endTo(report, peer)?.isConnected)
     return hasSource || report.ends[0]?.isOwnUpToDate === true
   }
-  const found = resource.connections.filter((one) => resource.hasFrozenRequests && !overwritten.includes(one.peer) && isOverwritten(one))
-  const targets = [...overwritten, ...found.map(({ peer }) => peer)]
-  return targets.length > 0 ? targets : undefined
+  return resource.connections.filter(isOverwritten).map(({ peer }) => peer)
+}
+
+/** The hold always separates three replicas, and a report may be older than that. Two are separated only if the writer reaches just one. */
+const mayHaveParted = ({ connections }: Resource): boolean => connections.filter((one) => !isDisklessPeer(one)).length > 2
+
+/**
+ * The replicas that have joined the frozen writer's generation. Its pending writes do not go to them. Even if such a replica falls behind
+ * again before the thaw, DRBD can replace the marks for it with those for a third one.
+ */
+const caughtUpReplicas = ({ peers }: Mirrors, { resource }: RepairReading): readonly string[] =>
+  resource.connections
+    .filter((one) => mayHaveParted(resource) && isConnectedUpToDate(one) && !peers.includes(one.peer))
+    .map(({ peer }) => peer)
+
+function whileSuspended(before: Mirrors, hasLostAll: boolean, reading: RepairReading, memory: ReplicaMemory | undefined): Mirrors {
+  const { hasFrozenRequests, suspended } = reading.resource
+  const found = hasFrozenRequests
+    ? [...(hasLostAll ? overwrittenTargets(before, reading, memory) : []), ...caughtUpReplicas(before, reading)]
+    : []
+  const overwritten = found.length > 0 ? [...new Set([...(before.overwritten ?? []), ...found])] : before.overwritten
+  return { ...before, hasLostAll, overwritten, ...(suspended.noData && { hadNoData: true }) }
 }
 
 function afterReading(
@@ -117,10 +136,7 @@ function afterReading(
 ): NextMirrors {
   const { resource, reportOf, isFenced, nowMs } = reading
   const hasLostAll = before !== undefined && (before.hasLostAll || before.peers.every((peer) => wasLost(peer, resource, lastWriting)))
-  if (!isWriting(resource)) {
-    const overwritten = hasLostAll ? overwrittenTargets(before, reading, memory) : undefined
-    return { mirrors: before && { ...before, hasLostAll, overwritten, ...(resource.suspended.noData && { hadNoData: true }) }, leftOut: [] }
-  }
+  if (!isWriting(resource)) return { mirrors: before && whileSuspended(before, hasLostAll, reading, memory), leftOut: [] }
   // A connected replica stays in the writer's generation, whatever DRBD calls its disk, until a resync begins.
   const isStill = (one: Connection): boolean =>
     before?.peers.includes(one.peer) === true &&
@@ -138,8 +154,6 @@ function afterReading(
   const absent = [...names].filter((peer) => !isConnectedTo(resource, peer) && (wasMirror(peer) || hasCaughtUp(peer)))
   // The writes that hung go only to the former replicas. Their marks for a late one count only if no handshake with it follows.
   const isApart = (peer: string): boolean => reportOf(peer)?.ends.every((end) => !wasMirror(end.peer) || !end.isConnected) === true
-  // The hold always separates three replicas, and a report may be older than that. Two are separated only if the writer reaches just one.
-  const mayHaveParted = resource.connections.filter((one) => !isDisklessPeer(one)).length > 2
   const hasStayedAway = (peer: string): boolean =>
     lastWriting !== undefined && connectionTo(resource, peer)?.lossesAtConnect === connectionTo(lastWriting, peer)?.lossesAtConnect
   // Then no other replica can have acknowledged those writes.
@@ -150,7 +164,7 @@ function afterReading(
     return { mirrors: { peers, hasLostAll: false, changedAtMs }, leftOut: before?.hadNoData ? missing.filter(wasMirror) : [] }
   }
   const joined = isOnlyOne ? [] : peers.filter((peer) => !wasMirror(peer))
-  const unmarked = joined.filter((peer) => mayHaveParted || isApart(peer))
+  const unmarked = joined.filter((peer) => mayHaveParted(resource) || isApart(peer))
   // A resync target can have such a replica as its source.
   const targets = unmarked.length === 0 ? [] : resyncTargets(resource).filter((peer) => !wasMirror(peer))
   const [peer, markedOn] = [joined.find((one) => !unmarked.includes(one)), before?.peers[0]]
