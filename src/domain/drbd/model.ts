@@ -264,6 +264,9 @@ export const isIn = ({ volumes }: Connection, ...states: readonly ReplicationSta
 /** This node is the target of a resync from the peer, which may be paused. */
 export const isResyncSource = (connection: Connection): boolean => isIn(connection, 'SyncTarget', 'PausedSyncT')
 
+/** A resync in either direction is starting, running or paused. */
+export const hasResync = ({ volumes }: Connection): boolean => volumes.some(({ replicationState }) => /Sync|BitMap/.test(replicationState))
+
 export const isVerifying = (connection: Connection): boolean => isIn(connection, 'VerifyS', 'VerifyT')
 
 /** Whether `pause-sync` is in effect at this end. */

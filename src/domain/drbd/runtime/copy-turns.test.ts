@@ -28,9 +28,24 @@ test('a volume that cannot be copied yet delays the others for five seconds', ()
 
 test('no copy begins while this node or the target takes part in another one', () => {
   const [volume, other] = suspected(100, 0) as readonly [UpVolume, UpVolume]
-  expect(takeTurnToCopy(volume, [volume], [storageEntry('a2', { repair: { suspicion: 'copying' } })], 0)).toBe(false)
+  const copied = storageEntry('a2', { repair: { suspicion: 'copying' }, resync: { leftKib: 4 } })
+  expect(takeTurnToCopy(volume, [volume], [copied], 0)).toBe(false)
   other.suspects = new Map([['b1', 'copying']])
+  for (const replicationState of ['StartingSyncS', 'WFBitMapS', 'SyncSource', 'PausedSyncS']) {
+    Object.assign(other, { resource: volumeWith({ b1: { replicationState, peerDiskState: 'Inconsistent' } }) })
+    expect(turnsAt(0, [volume, other], [volume])).toEqual([false])
+  }
+  const resource = volumeWith({ b1: { replicationState: 'SyncTarget' } }, { disk: 'Inconsistent' })
+  Object.assign(other, { resource, suspects: new Map(), saved: { suspicion: { kind: 'copying' } } })
   expect(turnsAt(0, [volume, other], [volume])).toEqual([false])
+})
+
+test('a replica that stays Inconsistent after its full copy holds up no other volume', () => {
+  const [volume, onSource, onTarget] = suspected(0, 0, 0) as readonly [UpVolume, UpVolume, UpVolume]
+  Object.assign(onSource, { resource: volumeWith({ b1: { peerDiskState: 'Inconsistent' } }), suspects: new Map([['b1', 'copying']]) })
+  Object.assign(onTarget, { resource: volumeWith({ b1: {} }, { disk: 'Inconsistent' }), saved: { suspicion: { kind: 'copying' } } })
+  const ofTarget = [storageEntry('a2', { repair: { suspicion: 'copying', isIncomplete: true } })]
+  expect(takeTurnToCopy(volume, [volume, onSource, onTarget], ofTarget, 0)).toBe(true)
 })
 
 test('a volume whose copy keeps failing holds up no other', () => {

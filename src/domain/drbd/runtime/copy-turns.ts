@@ -18,7 +18,7 @@ export function takeTurnToCopy(volume: UpVolume, all: readonly UpVolume[], ofTar
     other.failure === undefined &&
     (isWaiting(other) || isAboutToAsk(other))
   return (
-    ofTarget.every(({ repair }) => repair?.suspicion !== 'copying') &&
+    ofTarget.every(({ repair, resync }) => repair?.suspicion !== 'copying' || resync === undefined) &&
     all.every((other) => other === volume || !(other.isCopying(nowMs) || goesFirst(other)))
   )
 }
