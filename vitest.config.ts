@@ -34,7 +34,7 @@ const otherSuites = ['test/simulation/**', 'test/e2e/{cluster,demo,docs,power,ta
 
 /** These start first, in this order, so that no long file is left to run alone at the end. */
 const longFiles = Object.entries({
-  simulation: ['directed', 'scenario-mutations', 'remembered', 'simulation'],
+  simulation: ['simulation', 'directed', 'scenario-mutations', 'remembered', 'boot-orders'],
   'integration/agent': ['alert-commands', 'reinstallation', 'two-versions', 'on-host', 'copied-state'],
   'e2e/cluster': ['failover', 'admission', 'control-plane', 'planned-work', 'failover-rules'],
   'e2e/takeover': ['rooms-lost', 'readiness'],

@@ -1,4 +1,4 @@
-/** A schedule written for one rule each, whether ordinary ones find it too or not: the shipped code survives the schedule that was written for each, and without the rule it does not. */
+/** Each directed schedule tests one rule. The shipped code passes it, and a mutant without the rule fails. */
 import { describe, expect, it } from 'vitest'
 import { directed } from './directed.ts'
 import { buildMutant, withoutInvariants } from './mutant.ts'
@@ -13,7 +13,11 @@ describe('a directed schedule', () => {
     expect(new Set(names).size).toBe(names.length)
   })
 
-  it.each(directed)('catches: $name', async ({ edits, caughtBy, schedule, firstSeed = 1, seeds = SEEDS }) => {
+  it.each(directed)('violates no property with the shipped code: $name', async ({ schedule, firstSeed = 1 }) => {
+    expect((await runSchedule(schedule(firstSeed))).violations).toEqual([])
+  })
+
+  it.each(directed)('catches: $name', { tags: 'extended' }, async ({ edits, caughtBy, schedule, firstSeed = 1, seeds = SEEDS }) => {
     const mutant = await buildMutant([...edits, ...withoutInvariants])
     for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
       expect((await runSchedule(schedule(seed))).violations, `seed ${seed} of the shipped code`).toEqual([])

@@ -15,7 +15,7 @@ it('no short sequence of events loses a write or leaves a diskless VM down', { t
   expect(count).toBeGreaterThan(80)
 })
 
-it('finds the deadlock of a replica that waits for its diskless writer before the un-fence', async () => {
+it('finds the deadlock of a replica that waits for its diskless writer before the un-fence', { tags: 'extended' }, async () => {
   const mutant = await build([edit('domain/unfence/checks.ts#agentReport', '&& mayHaveData(end)', "&& end.peer === 'a2'")])
   expect((await mutant.searchVolume(2, ['power b1'])).failures.join('\n')).toContain('a1 is fenced')
 })
