@@ -110,6 +110,34 @@ test('a VM reads a suspect replica just after an adjust', async () => {
   expect([before, during.length > 0, staleReaders(site)]).toEqual([[], true, []])
 })
 
+test.each([
+  ['does not read the one that it reaches second', 0],
+  ['reads old data from the one that it reaches second, if the agents are late', 4_000],
+])('after both its replicas have rebooted, a frozen VM %s', async (_, lateMs) => {
+  const site = await siteOf({ hasNewHandshake: true, volumes: [{ home: 'b1', replicas: ['a2', 'b2'] }] })
+  site.apply({ kind: 'power-off', target: 'b2' })
+  await site.wait(3_000)
+  await cutStorage(site, 'a', 'b', 3_000)
+  site.apply({ kind: 'power-on', target: 'b2' })
+  await site.wait(7_000)
+  site.apply({ kind: 'power-off', target: 'a' })
+  await site.wait(20_000)
+  site.apply({ kind: 'power-on', target: 'a' })
+  await cutStorage(site, 'b1', 'b2', 15_000)
+  site.apply({ kind: 'heal', between: ['a', 'b2'] })
+  await site.wait(2_000)
+  if (lateMs > 0) site.apply({ kind: 'storage', target: 'b2', how: 'hang', forMs: lateMs })
+  site.apply({ kind: 'heal', between: ['a', 'b1'] })
+  const second = meshSideOn(site.world.volumes[0] as Mesh, B2) as MeshSide
+  expect(await site.waitUntil(() => second.disk === 'Outdated', 2_000)).toBe(true)
+  second.missesNextWrite = true
+  await site.wait(750)
+  if (lateMs > 0) site.apply({ kind: 'storage', target: 'b1', how: 'hang', forMs: lateMs })
+  site.apply({ kind: 'heal' })
+  expect(await site.waitUntil(() => hasGap(second), 3_000)).toBe(true)
+  expect(staleReaders(site)).toEqual(lateMs > 0 ? ['vm0'] : [])
+})
+
 test('a VM that starts as the sound replica connects does not read the suspect one, even if its agent is late', async () => {
   const site = await withSuspectsOnB1({}, true)
   site.apply({ kind: 'unfence', target: 'b1' })
