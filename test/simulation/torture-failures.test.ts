@@ -353,12 +353,13 @@ test('replicas differ in such a write if the node of a VM with a local replica r
 })
 
 /** The source loses a replica for a moment while the diskless target is cut off. */
-async function afterMissedGeneration(isAgentRestarted: boolean): Promise<Site> {
+async function afterMissedGeneration(agent: 'runs' | 'restarts' | 'starts late'): Promise<Site> {
   const site = await siteOf({ volumes: [{ home: 'b2', replicas: ['a1', 'b1'] }] })
   const [volume] = site.world.volumes as [Mesh]
+  if (agent === 'starts late') site.apply({ kind: 'crash', target: 'a2', backMs: 2_500 })
   site.apply({ kind: 'migrate', vm: 0, to: 'a2', forMs: 40_000 })
   await site.wait(3_000)
-  if (isAgentRestarted) site.apply({ kind: 'crash', target: 'a2', backMs: 500 })
+  if (agent === 'restarts') site.apply({ kind: 'crash', target: 'a2', backMs: 500 })
   await site.wait(5_000)
   site.beginEvent()
   await cutStorage(site, 'a2', 'a1', 0)
@@ -371,14 +372,14 @@ async function afterMissedGeneration(isAgentRestarted: boolean): Promise<Site> {
   return site
 }
 
-test('a migration whose target misses a data generation is aborted, and loses no write', async () => {
-  const site = await afterMissedGeneration(false)
+test.each(['runs', 'restarts'] as const)('a migration whose target misses a data generation is aborted if its agent %s', async (agent) => {
+  const site = await afterMissedGeneration(agent)
   expect([site.writers, site.suspects, site.harm([])]).toMatchObject([['b2'], [], { violations: [], killed: 0 }])
 })
 
-test("such a migration loses a write if the target's agent has restarted", async () => {
-  const site = await afterMissedGeneration(true)
-  expect(site.harm([]).violations).toContainEqual(expect.stringMatching(/^lost-write/))
+test("such a migration leaves writes off both replicas if the target's agent was down when it began", async () => {
+  const { violations } = (await afterMissedGeneration('starts late')).harm([])
+  for (const node of ['a1', 'b1']) expect(violations).toContainEqual(expect.stringContaining(`${node}, which missed writes`))
 })
 
 test('a migration is aborted if only its source is cut off', async () => {
@@ -394,19 +395,25 @@ test('a migration is aborted if only its source is cut off', async () => {
   expect([states, site.writers, site.harm([])]).toMatchObject([['running'], ['b2'], { violations: [], killed: 0 }])
 })
 
-test('a migration to a node with a replica is aborted if its source stays frozen after a short cut', async () => {
-  const site = await siteOf({ volumes: [{ home: 'a1', replicas: ['a2', 'b1'] }] })
-  // A simulated migration does not wait for a frozen source, so it must outlast this test.
-  site.apply({ kind: 'migrate', vm: 0, to: 'a2', forMs: HOUR_MS })
-  await site.wait(3_000)
-  site.beginEvent()
-  await cutStorage(site, 'a', 'b', 3_000)
-  site.apply({ kind: 'heal' })
-  await site.wait(20_000)
-  const during = site.writers
-  await site.wait(25_000)
-  expect([during, site.writers, site.harm([])]).toMatchObject([[undefined], ['a1'], { violations: [], killed: 0 }])
-})
+test.each([false, true])(
+  'a migration to a node with a replica is aborted if its source stays frozen (agent crashes: %s)',
+  async (crashes) => {
+    const site = await siteOf({ volumes: [{ home: 'a1', replicas: ['a2', 'b1'] }] })
+    // A simulated migration does not wait for a frozen source, so it must outlast this test.
+    site.apply({ kind: 'migrate', vm: 0, to: 'a2', forMs: HOUR_MS })
+    await site.wait(3_000)
+    site.beginEvent()
+    await cutStorage(site, 'a', 'b', 3_000)
+    site.apply({ kind: 'heal' })
+    await site.wait(5_000)
+    if (crashes) site.apply({ kind: 'crash', target: 'a2', backMs: 500 })
+    await site.wait(15_000)
+    const during = site.writers
+    // A restarted agent counts from the next report of the source.
+    await site.wait(crashes ? 35_000 : 25_000)
+    expect([during, site.writers, site.harm([])]).toMatchObject([[undefined], ['a1'], { violations: [], killed: 0 }])
+  },
+)
 
 test('a VM that has just migrated survives a short cut before its former node has reported that', async () => {
   const site = await siteOf({ volumes: [{ home: 'b2', replicas: ['a1', 'b1'] }] })

@@ -14,7 +14,7 @@ import { nextHeldWrite } from '../volume/hanging-writes.ts'
 import { isSameMemory, remember, wasConnected } from '../volume/memory.ts'
 import { type Connection, isAllConnected, isDiskless, isSameData, resyncTargets } from '../model.ts'
 import { keepStatements, steadyAfter } from '../volume/freeze-statements.ts'
-import { nextMigrationTarget, type OtherPrimary } from '../volume/migration-target.ts'
+import { nextMigrationTarget, nextSavedMigration, type OtherPrimary } from '../volume/migration-target.ts'
 import { nextKill } from '../volume/pending-writes.ts'
 import { nextRefusals } from '../volume/refusals.ts'
 import { FORMAT_WITH_DISK_FLAGS, ownEntries } from '../volume/report.ts'
@@ -80,20 +80,23 @@ export class VolumeReview {
   /** Records whether a Primary waits for a replica, and whether its pods must be paused or killed. It needs the memory from before the reading. */
   writer(volume: UpVolume, readAtMs: number): void {
     const { resource, shown, saved } = volume
+    const { volumes, peers, state } = this.#options
     const [nowMs, now] = [this.#options.nowMs(), this.#membership()]
-    const reportOf = (peer: string) => now && this.#options.peers.on(volume.name, peer as NodeId, now, nowMs)
+    const reportOf = (peer: string) => now && peers.on(volume.name, peer as NodeId, now, nowMs)
     volume.kill = nextKill(volume.kill, { resource, mirrors: saved.mirrors, reportOf, nowMs })
     const reading = {
       resource,
       memory: saved.memory,
       isSuspect: saved.suspicion !== undefined,
       primaries: () => this.#otherPrimaries(volume.name),
+      isAwaited: (node: string) => !peers.last.has(node as NodeId) && !state().epoch.fences.has(node as NodeId),
       readAtMs,
       nowMs,
     }
-    if (!this.#options.state().brakes.isDryRun) volume.migrationTarget = nextMigrationTarget(volume.migrationTarget, reading)
+    volume.migrationTarget = state().brakes.isDryRun ? undefined : nextMigrationTarget(volume.migrationTarget, reading)
+    const migration = nextSavedMigration(saved.migration, volume.migrationTarget)
+    if (!isSameData(migration, saved.migration)) volumes.change(volume, { migration })
     if (!saved.frozen && (resource.role !== 'Primary' || isAllConnected(resource))) return
-    const { volumes } = this.#options
     const mayContinueWithout = (peer: string): boolean => this.#mayContinueWithout(volume, peer)
     const { usermodeHelper } = volumes
     const frozen = frozenWriter(saved.frozen, { resource, shown, usermodeHelper, memory: saved.memory, mayContinueWithout })

@@ -3,7 +3,7 @@ import { AWAY, type End, volumeWith } from '../../../../test/support/repair-read
 import { NO_STATEMENTS } from '../site/reports.ts'
 import { MAX_FROZEN_MIGRATION_MS, MIN_HANDOVER_MS } from '../times.ts'
 import { remember, type ReplicaMemory } from './memory.ts'
-import { type MigrationTarget, nextMigrationTarget } from './migration-target.ts'
+import { type MigrationTarget, nextMigrationTarget, nextSavedMigration } from './migration-target.ts'
 
 type Ends = Readonly<Record<string, End>>
 
@@ -21,13 +21,22 @@ interface Change {
   readonly hasFrozenRequests?: boolean
   readonly isSuspect?: boolean
   readonly earlier?: Ends
+  readonly awaited?: string
   readonly own?: Parameters<typeof volumeWith>[1]
 }
 
 const next = (
   before: MigrationTarget,
   ends: Ends,
-  { agesMs = { b2: 1_000 }, isSourceFrozen = false, hasFrozenRequests = true, isSuspect = false, earlier = CONNECTED, own }: Change = {},
+  {
+    agesMs = { b2: 1_000 },
+    isSourceFrozen = false,
+    hasFrozenRequests = true,
+    isSuspect = false,
+    earlier = CONNECTED,
+    own,
+    awaited,
+  }: Change = {},
 ): MigrationTarget =>
   nextMigrationTarget(before, {
     resource: volumeWith(ends, { role: 'Primary', disk: 'Diskless', ...own }),
@@ -35,6 +44,7 @@ const next = (
     primaries: () =>
       new Map(Object.entries(agesMs).map(([node, ageMs]) => [node, { receivedAtMs: -ageMs, isFrozen: isSourceFrozen, hasFrozenRequests }])),
     isSuspect,
+    isAwaited: (node) => node === awaited,
     readAtMs: -500,
     nowMs: 0,
   })
@@ -120,6 +130,28 @@ test('the target is not killed once its source is Secondary, even if that report
 
 test('the target is not killed while its source is silent, but remains a target', () => {
   expect(next(TARGET, CUT, { agesMs: { b2: 11_000 } })).toEqual(TARGET)
+})
+
+describe('a restarted agent', () => {
+  const saved = { source: 'b2', hasOldWrites: false }
+  const unheard = { agesMs: {}, awaited: 'b2' }
+
+  test('finds a record of the target until the migration has ended', () => {
+    const targets: readonly MigrationTarget[] = ['aborted', 'killed', SECONDARY, undefined]
+    expect(nextSavedMigration(undefined, TARGET)).toEqual(saved)
+    expect(targets.map((target) => nextSavedMigration(saved, target))).toEqual([saved, saved, undefined, undefined])
+  })
+
+  test('waits for the first report of the source, and then aborts', () => {
+    expect([next(saved, CUT, unheard), next(saved, CUT)]).toEqual([saved, 'aborted'])
+  })
+
+  test('does not wait if the VM has written here, or if DRBD shows the source as Secondary', () => {
+    expect([next(saved, CUT, { ...unheard, own: { hasWritten: true } }), next(saved, { ...CUT, b2: {} }, unheard)]).toEqual([
+      undefined,
+      undefined,
+    ])
+  })
 })
 
 test('an abort lasts until the target is Secondary', () => {

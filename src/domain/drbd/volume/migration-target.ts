@@ -14,7 +14,7 @@
  *   target       it is idle, and the source has reported frozen requests for long  aborted
  *   aborted      they are killed                                                   killed: it is demoted by force
  */
-import { connectionTo, hasDisk, isDisklessPeer, type Resource } from '../model.ts'
+import { connectionTo, hasDisk, isConnectedTo, isDisklessPeer, type Resource } from '../model.ts'
 import { MAX_FROZEN_MIGRATION_MS, MIN_HANDOVER_MS, REPORT_AGE_MS } from '../times.ts'
 import { type ReplicaMemory, wasConnected } from './memory.ts'
 
@@ -31,8 +31,17 @@ interface Candidate {
   readonly suspectAtMs?: number
 }
 
-/** It is not saved, so a restarted agent takes a Primary for the VM itself. */
+/** A node that became Primary while its agent was down is taken for the VM itself. */
 export type MigrationTarget = Candidate | 'aborted' | 'killed' | undefined
+
+/** What a restarted agent needs to remain a target. */
+export type SavedMigration = Required<Pick<Candidate, 'source' | 'hasOldWrites'>>
+
+/** An abort keeps the record, so a restarted agent can repeat it. */
+export function nextSavedMigration(before: SavedMigration | undefined, target: MigrationTarget): SavedMigration | undefined {
+  if (typeof target === 'string') return before
+  return target?.source === undefined ? undefined : { source: target.source, hasOldWrites: target.hasOldWrites }
+}
 
 /** The last report of another Primary. */
 export interface OtherPrimary {
@@ -49,11 +58,13 @@ export interface TargetReading {
   readonly readAtMs: number
   /** The other nodes whose last report calls them Primary, unless they were fenced since. Two diskless nodes have no connection. */
   readonly primaries: () => ReadonlyMap<string, OtherPrimary>
+  /** Whether this process has no report of that node yet, and it is not fenced. */
+  readonly isAwaited: (node: string) => boolean
   readonly nowMs: number
 }
 
 export function nextMigrationTarget(before: MigrationTarget, reading: TargetReading): MigrationTarget {
-  const { resource, memory, isSuspect, primaries, readAtMs, nowMs } = reading
+  const { resource, memory, isSuspect, primaries, isAwaited, readAtMs, nowMs } = reading
   const { role, connections, hasWritten = false, writtenKib } = resource
   if (role !== 'Primary') return { hasOldWrites: hasWritten, ...(isSuspect && { suspectAtMs: readAtMs }) }
   if (typeof before !== 'object') return before
@@ -66,7 +77,8 @@ export function nextMigrationTarget(before: MigrationTarget, reading: TargetRead
     ]
   const isHeard = (node: string): boolean => nowMs - (primaryAtMs(node) ?? -Infinity) <= REPORT_AGE_MS
   const { promotedAtMs = nowMs, source = [...connections.map(({ peer }) => peer), ...reported.keys()].find(isHeard) } = before
-  if (source === undefined || primaryAtMs(source) === undefined) return undefined
+  if (source === undefined) return undefined
+  if (primaryAtMs(source) === undefined) return isAwaited(source) && !isConnectedTo(resource, source) ? before : undefined
   // A VM would block the repair. If the agent is late, that VM may be here already.
   if (nowMs - (before.suspectAtMs ?? -Infinity) <= MIN_HANDOVER_MS && connectionTo(resource, source)?.peerRole === 'Primary')
     return 'aborted'

@@ -8,6 +8,7 @@ import { distrust, isTrusted, type ReplicaMemory } from './memory.ts'
 import { type Connection, hasDisk, isConnectedUpToDate, isConsistent, isDetached, isDisklessPeer, type Resource } from '../model.ts'
 import { type Accusations, accusedInFull, lastingAccusations } from './accusations.ts'
 import type { KeptMarks } from './kept-marks.ts'
+import type { SavedMigration } from './migration-target.ts'
 import type { Mirrors } from './old-generation.ts'
 import type { StaleMarks } from './stale-marks.ts'
 import type { Suspicion } from './suspicion.ts'
@@ -67,6 +68,8 @@ export interface SavedVolume extends Accusations, KeptMarks, UnsavedMarks {
   readonly staleMarks?: StaleMarks | undefined
   /** Set while it is a diskless Primary. */
   readonly mirrors?: Mirrors | undefined
+  /** Set while it is the target of a live migration. */
+  readonly migration?: SavedMigration | undefined
   /** Peers from which this agent has turned reads off. */
   readonly unread?: ReadonlySet<string> | undefined
   /** This agent has made the replica read from its peers. */
