@@ -106,6 +106,9 @@ export const MAX_KEPT_MARKS_MS = 3_600_000
 export const STALLED_AFTER_MS = 10_000
 /** How long the source of a migration may be frozen. More than a usual reconnect, after which the VM may move at once; it stalls meanwhile. */
 export const MAX_FROZEN_MIGRATION_MS = 30_000
+
+/** A restarted agent remains the target of a migration if its predecessor confirmed that so recently. */
+export const MAX_SAVED_MIGRATION_AGE_MS = 60_000
 /** No VM is assumed to move this soon after its target has opened the disk. More than one interval between readings, or no abort is in time. */
 export const MIN_HANDOVER_MS = 2_000
 /** A running resync that has copied nothing for this long makes no progress. More than DRBD's least rate needs for 128 MiB of empty blocks, which count at once; a replica is missing meanwhile. */

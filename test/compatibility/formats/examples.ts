@@ -243,7 +243,7 @@ const volume: Full<SavedVolume> = {
   keptMarks: peers,
   hasVerifyMarks: true,
   mirrors: { peers: ['b1'], hasLostAll: true, hadNoData: true, late: { peer: 'b2', markedOn: 'b1' }, overwritten: ['b2'] },
-  migration: { source: 'b2', hasOldWrites: true },
+  migration: { source: 'b2', hasOldWrites: true, atMs: 5 },
   unread: peers,
   paused: peers,
   prefersRemote: true,

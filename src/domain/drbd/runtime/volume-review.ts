@@ -14,7 +14,7 @@ import { nextHeldWrite } from '../volume/hanging-writes.ts'
 import { isSameMemory, remember, wasConnected } from '../volume/memory.ts'
 import { type Connection, isAllConnected, isDiskless, isSameData, resyncTargets } from '../model.ts'
 import { keepStatements, steadyAfter } from '../volume/freeze-statements.ts'
-import { nextMigrationTarget, nextSavedMigration, type OtherPrimary } from '../volume/migration-target.ts'
+import { nextMigrationTarget, nextSavedMigration, restoredTarget, type OtherPrimary } from '../volume/migration-target.ts'
 import { nextKill } from '../volume/pending-writes.ts'
 import { nextRefusals } from '../volume/refusals.ts'
 import { FORMAT_WITH_DISK_FLAGS, ownEntries } from '../volume/report.ts'
@@ -93,9 +93,10 @@ export class VolumeReview {
       readAtMs,
       nowMs,
     }
-    volume.migrationTarget = state().brakes.isDryRun ? undefined : nextMigrationTarget(volume.migrationTarget, reading)
-    const migration = nextSavedMigration(saved.migration, volume.migrationTarget)
-    if (!isSameData(migration, saved.migration)) volumes.change(volume, { migration })
+    const target = volume.migrationTarget ?? restoredTarget(saved.migration, nowMs)
+    volume.migrationTarget = state().brakes.isDryRun ? undefined : nextMigrationTarget(target, reading)
+    const migration = nextSavedMigration(saved.migration, volume.migrationTarget, nowMs)
+    if (migration !== saved.migration) volumes.change(volume, { migration })
     if (!saved.frozen && (resource.role !== 'Primary' || isAllConnected(resource))) return
     const mayContinueWithout = (peer: string): boolean => this.#mayContinueWithout(volume, peer)
     const { usermodeHelper } = volumes

@@ -1,9 +1,11 @@
 import { describe, expect, test } from 'vitest'
+import { fileOf, savedIn } from '../../../../test/support/drbd-node.ts'
 import { AWAY, type End, volumeWith } from '../../../../test/support/repair-readings.ts'
 import { NO_STATEMENTS } from '../site/reports.ts'
 import { MAX_FROZEN_MIGRATION_MS, MIN_HANDOVER_MS } from '../times.ts'
 import { remember, type ReplicaMemory } from './memory.ts'
-import { type MigrationTarget, nextMigrationTarget, nextSavedMigration } from './migration-target.ts'
+import { type MigrationTarget, nextMigrationTarget, nextSavedMigration, restoredTarget } from './migration-target.ts'
+import { NEW_VOLUME } from './saved-volume.ts'
 
 type Ends = Readonly<Record<string, End>>
 
@@ -134,15 +136,26 @@ test('the target is not killed while its source is silent, but remains a target'
 
 describe('a restarted agent', () => {
   const saved = { source: 'b2', hasOldWrites: false }
+  const record = { ...saved, atMs: 0 }
   const unheard = { agesMs: {}, awaited: 'b2' }
 
   test('finds a record of the target until the migration has ended', () => {
     const targets: readonly MigrationTarget[] = ['aborted', 'killed', SECONDARY, undefined]
-    expect(nextSavedMigration(undefined, TARGET)).toEqual(saved)
-    expect(targets.map((target) => nextSavedMigration(saved, target))).toEqual([saved, saved, undefined, undefined])
+    expect(nextSavedMigration(undefined, TARGET, 0)).toEqual(record)
+    expect(targets.map((target) => nextSavedMigration(record, target, 0))).toEqual([record, record, undefined, undefined])
   })
 
-  test('waits for the first report of the source, and then aborts', () => {
+  test('ignores a record that is over a minute old, which a running agent renews in time', () => {
+    expect([60_000, 60_001].map((nowMs) => restoredTarget(record, nowMs))).toEqual([saved, undefined])
+    expect([29_999, 30_000].map((nowMs) => nextSavedMigration(record, TARGET, nowMs)?.atMs)).toEqual([0, 30_000])
+  })
+
+  test('reads the time of the record on its own clock, and no record from another boot', () => {
+    const file = fileOf({ ...NEW_VOLUME, migration: record }, 1_000)
+    expect([savedIn(file, '1', 71_000).migration, savedIn(file, '2').migration]).toEqual([{ ...saved, atMs: -70_000 }, undefined])
+  })
+
+  test('waits for the first report of the source, and aborts at a later loss', () => {
     expect([next(saved, CUT, unheard), next(saved, CUT)]).toEqual([saved, 'aborted'])
   })
 

@@ -15,7 +15,7 @@
  *   aborted      they are killed                                                   killed: it is demoted by force
  */
 import { connectionTo, hasDisk, isConnectedTo, isDisklessPeer, type Resource } from '../model.ts'
-import { MAX_FROZEN_MIGRATION_MS, MIN_HANDOVER_MS, REPORT_AGE_MS } from '../times.ts'
+import { MAX_FROZEN_MIGRATION_MS, MAX_SAVED_MIGRATION_AGE_MS, MIN_HANDOVER_MS, REPORT_AGE_MS } from '../times.ts'
 import { type ReplicaMemory, wasConnected } from './memory.ts'
 
 interface Candidate {
@@ -34,14 +34,20 @@ interface Candidate {
 /** A node that became Primary while its agent was down is taken for the VM itself. */
 export type MigrationTarget = Candidate | 'aborted' | 'killed' | undefined
 
-/** What a restarted agent needs to remain a target. */
-export type SavedMigration = Required<Pick<Candidate, 'source' | 'hasOldWrites'>>
+/** What a restarted agent needs to remain a target, and when that was last confirmed. */
+export type SavedMigration = Required<Pick<Candidate, 'source' | 'hasOldWrites'>> & { readonly atMs: number }
 
 /** An abort keeps the record, so a restarted agent can repeat it. */
-export function nextSavedMigration(before: SavedMigration | undefined, target: MigrationTarget): SavedMigration | undefined {
+export function nextSavedMigration(before: SavedMigration | undefined, target: MigrationTarget, nowMs: number): SavedMigration | undefined {
   if (typeof target === 'string') return before
-  return target?.source === undefined ? undefined : { source: target.source, hasOldWrites: target.hasOldWrites }
+  if (target?.source === undefined) return undefined
+  const isFresh = before?.source === target.source && nowMs - before.atMs < MAX_SAVED_MIGRATION_AGE_MS / 2
+  return isFresh ? before : { source: target.source, hasOldWrites: target.hasOldWrites, atMs: nowMs }
 }
+
+/** After a longer gap, the VM may have moved here and be on its way back. */
+export const restoredTarget = (saved: SavedMigration | undefined, nowMs: number): MigrationTarget =>
+  saved && nowMs - saved.atMs <= MAX_SAVED_MIGRATION_AGE_MS ? { source: saved.source, hasOldWrites: saved.hasOldWrites } : undefined
 
 /** The last report of another Primary. */
 export interface OtherPrimary {

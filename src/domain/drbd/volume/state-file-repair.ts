@@ -37,7 +37,6 @@ export function repairAsJson(saved: SavedVolume): object | undefined {
     hadNoData: mirrors?.hadNoData,
     late: mirrors?.late && { peer: mirrors.late.peer, markedOn: mirrors.late.markedOn },
     overwritten: listOf(mirrors?.overwritten),
-    migration: saved.migration,
     unread: listOf(saved.unread),
     paused: listOf(saved.paused),
     prefersRemote: saved.prefersRemote,
@@ -94,7 +93,6 @@ export function repairOf(saved: SavedVolume, file: Fields, name: string, isSameB
   const mirrors = isSameBoot ? setOf(stored['mirrors']) : undefined
   const { peer: latePeer, markedOn } = fieldsOf(stored['late'] ?? {}, `repair.${name}.late`)
   const late = typeof latePeer === 'string' && typeof markedOn === 'string' ? { peer: latePeer, markedOn } : undefined
-  const migration = fieldsOf((hasSameKernel ? stored['migration'] : undefined) ?? {}, `repair.${name}.migration`)
   const overwritten = setOf(stored['overwritten'])
   const unsavedMarks = setOf(stored['unsavedMarks'])
   const isOnlySource = stored['isOnlySource'] === true
@@ -131,10 +129,6 @@ export function repairOf(saved: SavedVolume, file: Fields, name: string, isSameB
       ...(late && { late }),
       ...(overwritten && { overwritten: [...overwritten] }),
     },
-    migration:
-      typeof migration['source'] === 'string'
-        ? { source: migration['source'], hasOldWrites: migration['hasOldWrites'] === true }
-        : undefined,
     // A reboot restores every option.
     unread: hasSameKernel ? setOf(stored['unread']) : undefined,
     prefersRemote: hasSameKernel && stored['prefersRemote'] === true ? true : undefined,

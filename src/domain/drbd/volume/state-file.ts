@@ -3,6 +3,7 @@ import { type BootId, lifeOnHost } from '../../../consensus/protocol/ids.ts'
 import { fieldsOf, textField, wholeField } from '../../../lib/disk/state-file.ts'
 import type { FrozenWriter } from './frozen-writers.ts'
 import { isConfirmed, isTrusted, type PeerMemory, type ReplicaMemory } from './memory.ts'
+import type { SavedMigration } from './migration-target.ts'
 import { repairAsJson, repairOf, withGaps } from './state-file-repair.ts'
 import { type Approval, type Basis, NEW_VOLUME, type SavedVerdict, type SavedVolume } from './saved-volume.ts'
 
@@ -71,6 +72,17 @@ function acksOf(value: unknown, zeroMs: number): ReadonlyMap<string, KeptAck> {
   )
 }
 
+const migrationsOf = (value: unknown, zeroMs: number): ReadonlyMap<string, SavedMigration> =>
+  new Map(
+    Object.entries(fieldsOf(value ?? {}, 'migrations')).map(([resource, migration]) => {
+      const fields = fieldsOf(migration, `migrations.${resource}`)
+      return [
+        resource,
+        { source: textField(fields, 'source'), hasOldWrites: fields['hasOldWrites'] === true, atMs: Number(fields['atMs']) - zeroMs },
+      ]
+    }),
+  )
+
 function quorumOf(value: unknown): ReadonlyMap<string, string> {
   const fields = fieldsOf(value ?? {}, 'quorum')
   return new Map(Object.keys(fields).map((resource) => [resource, textField(fields, resource)]))
@@ -121,6 +133,7 @@ export function parseKeptReplicas(value: unknown, boot: Boot): KeptReplicas {
   put('verdict', verdictsOf(fields['verdicts'], epochsOfPeers(fields['settled'], 'settled')))
   put('approval', approvalsOf(fields['approved']))
   put('formerQuorum', quorumOf(fields['quorum']))
+  if (zeroMs !== undefined) put('migration', migrationsOf(fields['migrations'], zeroMs))
   put('goneDays', numbersOf(fields['goneDays'] ?? {}, 'goneDays'))
   for (const name of new Set([...Object.keys(ends), ...Object.keys(fieldsOf(fields['repair'] ?? {}, 'repair'))]))
     volumes.set(name, repairOf(volumes.get(name) ?? NEW_VOLUME, fields, name, zeroMs !== undefined, hasSameKernel))
@@ -215,6 +228,10 @@ export function replicasAsJson({ volumes, acked }: KeptReplicas, boot: Boot): un
     ...unlessEmpty(
       'frozen',
       objectOf(volumes, ({ frozen }) => frozen),
+    ),
+    ...unlessEmpty(
+      'migrations',
+      objectOf(volumes, ({ migration }) => migration && { ...migration, atMs: migration.atMs + boot.zeroMs }),
     ),
     ...unlessEmpty(
       'goneDays',
