@@ -477,11 +477,10 @@ test('the source of a migration writes again after a short cut that leaves its c
   const volumes = Array.from({ length: 4 }, () => ({ home: 'b1', replicas: ['a1', 'b1'] }))
   const site = await siteOf(volumes, { seed: 2, hasReconnectRaces: true, pingMs: 100 })
   const halfOpen = () => site.world.volumes.flatMap(({ sides }) => sides.flatMap(({ ends }) => ends.filter((end) => end.isHalfOpen)))
+  // The target's agent does not abort a migration that began while it was down.
+  site.apply({ kind: 'crash', target: 'a2', backMs: 2_000 })
   for (const vm of volumes.keys()) site.apply({ kind: 'migrate', vm, to: 'a2', forMs: 7_000 })
-  await site.wait(2_000)
-  // Otherwise the target's agent would abort the migration.
-  site.apply({ kind: 'crash', target: 'a2', backMs: 100 })
-  await site.wait(2_000)
+  await site.wait(4_000)
   site.apply({ kind: 'cut', from: 'a', to: 'b', isOneWay: false })
   await site.wait(500)
   site.apply({ kind: 'heal' })
