@@ -10,7 +10,7 @@ import type { Log } from '../../../lib/observe/log.ts'
 import type { DrbdListener, KnownDrbd } from '../adapter/drbdsetup.ts'
 import type { Resource } from '../model.ts'
 import { NEW_VOLUME } from '../volume/saved-volume.ts'
-import { NO_REPLICAS } from '../volume/state-file.ts'
+import { type KeptReplicas, NO_REPLICAS } from '../volume/state-file.ts'
 import { StorageRuntime } from './storage.ts'
 
 /** a1 and b1 have replicas. */
@@ -40,6 +40,7 @@ function start({ membership = first, resources = healthy, important = '', kept =
   }
   const sent: StorageReport[] = []
   const commands: string[] = []
+  const saves: KeptReplicas[] = []
   const timers: (() => void)[] = []
   const storage = new StorageRuntime({
     drbd: {
@@ -63,7 +64,7 @@ function start({ membership = first, resources = healthy, important = '', kept =
       facts: () => ({}),
     },
     configuration: { readEveryMs: 1_000, staleReads: 'allow', repair: true },
-    store: { loaded: { kind: 'empty' }, save: async () => undefined, close: never },
+    store: { loaded: { kind: 'empty' }, save: async (value) => void saves.push(value), close: never },
     kept,
     state: () => state,
     nowMs: () => node.nowMs,
@@ -89,7 +90,7 @@ function start({ membership = first, resources = healthy, important = '', kept =
     const message = { kind: 'storage-report', epoch: heardEpoch, sequence: node.nowMs, page: 0, pages: 1, entries } as const
     storage.onReport({ from: nodeId('b1'), incarnation: lifeOf(nodeId('b1')), life: '1', path: 'node', message, atMs: node.nowMs }, message)
   }
-  return { storage, state, node, sent, commands, timers, pass, hear }
+  return { storage, state, node, sent, commands, saves, timers, pass, hear }
 }
 
 const entry = (resource: string, change: Partial<StorageEntry> = {}): StorageEntry => ({
@@ -385,4 +386,23 @@ test.each([
     }
   }
   expect(storage.saved('r0')?.stated.size).toBe(counted)
+})
+
+test('a quiet target of a migration renews its record every 30 s', async () => {
+  const [replica] = healthy as [Resource]
+  const target = {
+    ...replica,
+    role: 'Primary',
+    connections: replica.connections.map((one) => ({ ...one, peerRole: 'Primary' })),
+  } as Resource
+  const migration = { source: 'b1', hasOldWrites: false, atMs: 0 }
+  const { node, saves, pass } = start({
+    resources: [target],
+    kept: { ...NO_REPLICAS, volumes: new Map([['r0', { ...NEW_VOLUME, migration }]]) },
+  })
+  while (node.nowMs < 32_000) {
+    pass(500)
+    await Promise.resolve()
+  }
+  expect(saves.at(-1)?.volumes.get('r0')?.migration?.atMs).toBeGreaterThanOrEqual(30_000)
 })
