@@ -44,6 +44,16 @@ test('a third replica that caught up during a freeze is left out, even if it has
   expect([leftOutAfter({}), leftOutAfter({ peerDiskState: 'Inconsistent' }), leftOutAfter({}, {})]).toEqual([['b2'], [], []])
 })
 
+test('a third replica that was Outdated when the freeze began is left out, because it got no pending write', () => {
+  const writer = (ends: Readonly<Record<string, End>>) => volumeWith(ends, { role: 'Primary', disk: 'Diskless' })
+  const leftOutAfter = (b2: End, b1: End = { losses: 1 }) => {
+    const thawed = repairReading('a2', writer({ a1: {}, b1, b2: b1 }))
+    return nextMirrors({ peers: ['a1', 'b1', 'b2'], hasLostAll: false }, thawed, writer({ ...both, b2 })).leftOut
+  }
+  const outdated = { peerDiskState: 'Outdated' } as const
+  expect([leftOutAfter(outdated), leftOutAfter({}), leftOutAfter(outdated, {})]).toEqual([['b2'], [], []])
+})
+
 describe('a writer that has lost the only replica that it reads', () => {
   const mirrors = { peers: ['a1', 'b1'], hasLostAll: false }
   const writer = (ends: Readonly<Record<string, End>>, noData = false) =>

@@ -163,7 +163,10 @@ function afterReading(
     const missing = [...absent, ...resource.connections.filter(isDetachedPeer).map(({ peer }) => peer)]
     return { mirrors: { peers, hasLostAll: false, changedAtMs }, leftOut: before?.hadNoData ? missing.filter(wasMirror) : [] }
   }
-  const joined = isOnlyOne ? [] : peers.filter((peer) => !wasMirror(peer))
+  // DRBD sends no write to an Outdated replica.
+  const wasSkipped = (peer: string): boolean =>
+    mayHaveParted(resource) && lastWriting?.connections.some((one) => one.peer === peer && hasDisk(one, 'Outdated')) === true
+  const joined = isOnlyOne ? [] : peers.filter((peer) => !wasMirror(peer) || wasSkipped(peer))
   const unmarked = joined.filter((peer) => mayHaveParted(resource) || isApart(peer))
   // A resync target can have such a replica as its source.
   const targets = unmarked.length === 0 ? [] : resyncTargets(resource).filter((peer) => !wasMirror(peer))
