@@ -54,6 +54,16 @@ test('a third replica that was Outdated when the freeze began is left out, becau
   expect([leftOutAfter(outdated), leftOutAfter({}), leftOutAfter(outdated, {})]).toEqual([['b2'], [], []])
 })
 
+test('that replica is not left out if it is the only one that has returned, and a target that may resync from it is', () => {
+  const writer = (ends: Readonly<Record<string, End>>) => volumeWith(ends, { role: 'Primary', disk: 'Diskless' })
+  const [outdated, back] = [{ peerDiskState: 'Outdated' }, { losses: 1, lossesAtConnect: 1 }] as const
+  const leftOutAfter = (b1: End, thawed: Readonly<Record<string, End>>) =>
+    nextMirrors({ peers: ['a1', 'b1', 'b2'], hasLostAll: true }, repairReading('a2', writer(thawed)), writer({ a1: {}, b1, b2: outdated }))
+      .leftOut
+  expect(leftOutAfter({}, { ...none, b2: back })).toEqual(['a1', 'b1'])
+  expect(leftOutAfter(outdated, { a1: back, b1: { ...back, peerDiskState: 'Inconsistent' }, b2: back })).toEqual(['b2', 'b1'])
+})
+
 describe('a writer that has lost the only replica that it reads', () => {
   const mirrors = { peers: ['a1', 'b1'], hasLostAll: false }
   const writer = (ends: Readonly<Record<string, End>>, noData = false) =>

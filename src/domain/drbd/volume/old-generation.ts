@@ -156,20 +156,20 @@ function afterReading(
   const isApart = (peer: string): boolean => reportOf(peer)?.ends.every((end) => !wasMirror(end.peer) || !end.isConnected) === true
   const hasStayedAway = (peer: string): boolean =>
     lastWriting !== undefined && connectionTo(resource, peer)?.lossesAtConnect === connectionTo(lastWriting, peer)?.lossesAtConnect
+  // DRBD sends no write to an Outdated replica.
+  const wasSkipped = (peer: string): boolean =>
+    mayHaveParted(resource) && lastWriting?.connections.some((one) => one.peer === peer && hasDisk(one, 'Outdated')) === true
   // Then no other replica can have acknowledged those writes.
-  const isOnlyOne = peers.length === 1 && before?.peers.every(hasStayedAway) === true
+  const isOnlyOne = peers.length === 1 && before?.peers.every((peer) => wasSkipped(peer) || hasStayedAway(peer)) === true
   if (!hasLostAll && !hasRegainedOne) {
     // A failed disk can be attached again.
     const missing = [...absent, ...resource.connections.filter(isDetachedPeer).map(({ peer }) => peer)]
     return { mirrors: { peers, hasLostAll: false, changedAtMs }, leftOut: before?.hadNoData ? missing.filter(wasMirror) : [] }
   }
-  // DRBD sends no write to an Outdated replica.
-  const wasSkipped = (peer: string): boolean =>
-    mayHaveParted(resource) && lastWriting?.connections.some((one) => one.peer === peer && hasDisk(one, 'Outdated')) === true
   const joined = isOnlyOne ? [] : peers.filter((peer) => !wasMirror(peer) || wasSkipped(peer))
   const unmarked = joined.filter((peer) => mayHaveParted(resource) || isApart(peer))
   // A resync target can have such a replica as its source.
-  const targets = unmarked.length === 0 ? [] : resyncTargets(resource).filter((peer) => !wasMirror(peer))
+  const targets = unmarked.length === 0 ? [] : resyncTargets(resource).filter((peer) => !wasMirror(peer) || wasSkipped(peer))
   const [peer, markedOn] = [joined.find((one) => !unmarked.includes(one)), before?.peers[0]]
   const late = peer !== undefined && markedOn !== undefined ? { peer, markedOn, resumedAtMs: nowMs } : undefined
   // Without its source, no replica has those writes, and no copy could bring them back.
