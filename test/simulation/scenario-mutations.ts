@@ -44,7 +44,7 @@ export const scenarioMutations: readonly ScenarioMutation[] = [
   },
   {
     name: 'a writer keeps running when a snapshot lifts its freeze',
-    edits: [edit('domain/drbd/volume/frozen-writers.ts#frozenWriter', 'suspended.user || !suspended.fencing', 'false')],
+    edits: [edit('domain/drbd/volume/frozen-writers.ts#frozenWriter', 'suspended.user || isThawed', 'false')],
     scenario: 'snapshot-ends-after-a-link-cut',
     isFreezeMode: true,
   },
@@ -56,7 +56,7 @@ export const scenarioMutations: readonly ScenarioMutation[] = [
   },
   {
     name: 'a pause for a snapshot ends with the snapshot',
-    edits: [edit('domain/drbd/volume/frozen-writers.ts#frozenWriter', '|| !suspended.fencing', '')],
+    edits: [edit('domain/drbd/volume/frozen-writers.ts#frozenWriter', '|| isThawed', '')],
     scenario: 'snapshot-while-the-storage-path-is-cut',
     isFreezeMode: true,
   },

@@ -111,9 +111,9 @@ test('a VM reads a suspect replica just after an adjust', async () => {
 })
 
 test.each([
-  ['does not read the one that it reaches second', 0],
-  ['reads old data from the one that it reaches second, if the agents are late', 4_000],
-])('after both its replicas have rebooted, a frozen VM %s', async (_, lateMs) => {
+  ["does not read the one that it reaches second, even if that one's agent is late", ['b2'], []],
+  ['reads old data from the one that it reaches second, if its own agent is late', ['b1'], ['vm0']],
+])('after both its replicas have rebooted, a frozen VM %s', async (_, late, readers) => {
   const site = await siteOf({ hasNewHandshake: true, volumes: [{ home: 'b1', replicas: ['a2', 'b2'] }] })
   site.apply({ kind: 'power-off', target: 'b2' })
   await site.wait(3_000)
@@ -126,16 +126,16 @@ test.each([
   await cutStorage(site, 'b1', 'b2', 15_000)
   site.apply({ kind: 'heal', between: ['a', 'b2'] })
   await site.wait(2_000)
-  if (lateMs > 0) site.apply({ kind: 'storage', target: 'b2', how: 'hang', forMs: lateMs })
+  for (const target of late) site.apply({ kind: 'storage', target, how: 'hang', forMs: 4_000 })
   site.apply({ kind: 'heal', between: ['a', 'b1'] })
   const second = meshSideOn(site.world.volumes[0] as Mesh, B2) as MeshSide
   expect(await site.waitUntil(() => second.disk === 'Outdated', 2_000)).toBe(true)
   second.missesNextWrite = true
   await site.wait(750)
-  if (lateMs > 0) site.apply({ kind: 'storage', target: 'b1', how: 'hang', forMs: lateMs })
+  site.apply({ kind: 'storage', target: 'b1', how: 'hang', forMs: 4_000 })
   site.apply({ kind: 'heal' })
   expect(await site.waitUntil(() => hasGap(second), 3_000)).toBe(true)
-  expect(staleReaders(site)).toEqual(lateMs > 0 ? ['vm0'] : [])
+  expect(staleReaders(site)).toEqual(readers)
 })
 
 test('a VM that starts as the sound replica connects does not read the suspect one, even if its agent is late', async () => {
@@ -251,6 +251,20 @@ test('a frozen VM is restarted if its pending write can reach only a new disk', 
 test("that write is lost if the VM's agent is down", async () => {
   const site = await afterNewDiskDuringFreeze(true)
   expect(site.harm([]).violations[0]).toMatch(/^lost-write/)
+})
+
+test('a VM is restarted if a snapshot ends while it has lost its only replica, because DRBD drops its pending write', async () => {
+  const site = await siteOf()
+  site.apply({ kind: 'power-off', target: 'b1' })
+  await site.wait(60_000)
+  const before = [...site.world.copies]
+  await cutStorage(site, 'a2', 'a1', 3_000)
+  site.apply({ kind: 'storage', target: 'a2', how: 'snapshot', vm: 0, forMs: 1_000 })
+  await site.wait(2_000)
+  site.apply({ kind: 'heal' })
+  await site.wait(60_000)
+  const restarted = site.world.copies.filter((copy) => !before.includes(copy)).map(({ vm }) => vm)
+  expect([restarted, site.harm([])]).toMatchObject([[0], { violations: [], down: 0 }])
 })
 
 test('a VM without any replica does not recover if a snapshot ends meanwhile', async () => {

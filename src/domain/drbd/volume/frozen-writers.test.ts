@@ -37,6 +37,14 @@ test('a frozen writer is paused as soon as a snapshot suspends it, and stays pau
   expect(after(paused, primary({}))).toEqual(paused)
 })
 
+test('the pause lasts if DRBD clears the suspension of the snapshot, or freezes the writer again', () => {
+  expect(after(paused, primary({ fencing: true }))).toEqual(paused)
+})
+
+test('a reading from during the loss pauses no writer', () => {
+  expect(after(undefined, { ...primary({}), mayBeFrozen: true }, justConnected)).toEqual(frozen)
+})
+
 test('a writer is paused if its freeze and a foreign thaw both fell between two readings', () => {
   expect(after(undefined, primary({}), justConnected)).toEqual(paused)
 })

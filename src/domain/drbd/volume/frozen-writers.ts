@@ -53,5 +53,7 @@ export function frozenWriter(before: FrozenWriter | undefined, reading: WriterRe
   }
   const peers = [...new Set([...(before?.peers.filter(isStillLost) ?? []), ...lost])]
   if (peers.length === 0 || (!suspended.fencing && peers.every(mayContinueWithout))) return undefined
-  return { peers, isPaused: isIncomplete || suspended.user || !suspended.fencing }
+  const isThawed = !suspended.fencing && resource.mayBeFrozen !== true
+  // A failed handshake can clear the user's suspension, and a further loss freezes a writer whose writes were already acknowledged.
+  return { peers, isPaused: before?.isPaused === true || isIncomplete || suspended.user || isThawed }
 }

@@ -48,7 +48,9 @@ test('a third replica that was Outdated when the freeze began is left out, becau
   const writer = (ends: Readonly<Record<string, End>>) => volumeWith(ends, { role: 'Primary', disk: 'Diskless' })
   const leftOutAfter = (b2: End, b1: End = { losses: 1 }) => {
     const thawed = repairReading('a2', writer({ a1: {}, b1, b2: b1 }))
-    return nextMirrors({ peers: ['a1', 'b1', 'b2'], hasLostAll: false }, thawed, writer({ ...both, b2 })).leftOut
+    const writing = writer({ ...both, b2 })
+    const { mirrors } = nextMirrors({ peers: ['a1', 'b1', 'b2'], hasLostAll: false }, repairReading('a2', writing), undefined)
+    return nextMirrors(mirrors, thawed, writing).leftOut
   }
   const outdated = { peerDiskState: 'Outdated' } as const
   expect([leftOutAfter(outdated), leftOutAfter({}), leftOutAfter(outdated, {})]).toEqual([['b2'], [], []])
@@ -56,12 +58,17 @@ test('a third replica that was Outdated when the freeze began is left out, becau
 
 test('that replica is not left out if it is the only one that has returned, and a target that may resync from it is', () => {
   const writer = (ends: Readonly<Record<string, End>>) => volumeWith(ends, { role: 'Primary', disk: 'Diskless' })
-  const [outdated, back] = [{ peerDiskState: 'Outdated' }, { losses: 1, lossesAtConnect: 1 }] as const
-  const leftOutAfter = (b1: End, thawed: Readonly<Record<string, End>>) =>
-    nextMirrors({ peers: ['a1', 'b1', 'b2'], hasLostAll: true }, repairReading('a2', writer(thawed)), writer({ a1: {}, b1, b2: outdated }))
+  const back = { losses: 1, lossesAtConnect: 1 }
+  const leftOutAfter = (skipped: readonly string[], thawed: Readonly<Record<string, End>>) =>
+    nextMirrors({ peers: ['a1', 'b1', 'b2'], skipped, hasLostAll: true }, repairReading('a2', writer(thawed)), writer({ ...both, b2: {} }))
       .leftOut
-  expect(leftOutAfter({}, { ...none, b2: back })).toEqual(['a1', 'b1'])
-  expect(leftOutAfter(outdated, { a1: back, b1: { ...back, peerDiskState: 'Inconsistent' }, b2: back })).toEqual(['b2', 'b1'])
+  expect(leftOutAfter(['b2'], { ...none, b2: back })).toEqual(['a1', 'b1'])
+  expect(leftOutAfter(['b1', 'b2'], { a1: back, b1: { ...back, peerDiskState: 'Inconsistent' }, b2: back })).toEqual(['b2', 'b1'])
+})
+
+test('a restarted agent also leaves that replica out', () => {
+  const thawed = repairReading('a2', volumeWith({ ...both, b2: {} }, { role: 'Primary', disk: 'Diskless' }))
+  expect(nextMirrors({ peers: ['a1', 'b1', 'b2'], skipped: ['b2'], hasLostAll: true }, thawed, undefined).leftOut).toEqual(['b2'])
 })
 
 describe('a writer that has lost the only replica that it reads', () => {
@@ -196,6 +203,24 @@ test('a running writer reads a replica only once the other reports no mark, thre
   }
   expect([isLate(AWAY, 1_000), isLate({ peerDiskState: 'Inconsistent' }, 1_000)]).toEqual([true, true])
   expect([isLate({}, 3_999), isLate({}, 4_000, { repair: { hasMarks: true } }), isLate({}, 4_000)]).toEqual([true, true, false])
+})
+
+describe('a frozen writer that has regained one of its replicas', () => {
+  const isLate = (b1: End, nowMs: number, { a1 = {}, unread = [] as string[], hasLostAll = true } = {}) => {
+    const writer = volumeWith({ a1: {}, b1 }, { role: 'Primary', disk: 'Diskless', isFrozen: true })
+    const { reportOf } = repairReading('b1', writer, { said: { a1, b1: {} }, nowMs })
+    const saved = { mirrors: { peers: ['a1', 'b1'], hasLostAll }, memory: remembered(['b1'], { lostAtMs: 0 }), unread: new Set(unread) }
+    return lateReplicas(saved, writer, reportOf).has('b1')
+  }
+
+  test('stops reading the other one if the first has reported a connection to it since the cut', () => {
+    expect([isLate(AWAY, 2_001), isLate(AWAY, 2_000), isLate(AWAY, 2_001, { a1: { isConnected: false } })]).toEqual([true, false, false])
+    expect(isLate(AWAY, 2_001, { hasLostAll: false })).toBe(false)
+  })
+
+  test('does not read it again between its reconnect and the thaw', () => {
+    expect([isLate({}, 2_001, { unread: ['b1'] }), isLate({}, 2_001)]).toEqual([true, false])
+  })
 })
 
 test('a running writer keeps reading a resync target whose agent uses an older format', () => {

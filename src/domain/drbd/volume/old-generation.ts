@@ -26,6 +26,8 @@ import { endTo, type PeerReport, type RepairReading } from './suspicion.ts'
 export interface Mirrors {
   /** The replicas that were connected and UpToDate when the writer was last seen writing. */
   readonly peers: readonly string[]
+  /** Those of three replicas that were Outdated then. DRBD sends them no write. */
+  readonly skipped?: readonly string[] | undefined
   /** It has lost each of them since. */
   readonly hasLostAll: boolean
   /** It could read none of them at some time since. */
@@ -45,7 +47,7 @@ interface LateReplica {
   readonly resumedAtMs?: number
 }
 
-const isSuspended = ({ suspended, mayBeFrozen }: Resource): boolean =>
+export const isSuspended = ({ suspended, mayBeFrozen }: Resource): boolean =>
   mayBeFrozen === true || suspended.fencing || suspended.noData || suspended.quorum || suspended.user
 
 export const isWriting = (resource: Resource): boolean => !isSuspended(resource) && resource.connections.some(isConnectedUpToDate)
@@ -156,25 +158,25 @@ function afterReading(
   const isApart = (peer: string): boolean => reportOf(peer)?.ends.every((end) => !wasMirror(end.peer) || !end.isConnected) === true
   const hasStayedAway = (peer: string): boolean =>
     lastWriting !== undefined && connectionTo(resource, peer)?.lossesAtConnect === connectionTo(lastWriting, peer)?.lossesAtConnect
-  // DRBD sends no write to an Outdated replica.
-  const wasSkipped = (peer: string): boolean =>
-    mayHaveParted(resource) && lastWriting?.connections.some((one) => one.peer === peer && hasDisk(one, 'Outdated')) === true
-  // Then no other replica can have acknowledged those writes.
-  const isOnlyOne = peers.length === 1 && before?.peers.every((peer) => wasSkipped(peer) || hasStayedAway(peer)) === true
-  if (!hasLostAll && !hasRegainedOne) {
+  const outdated = resource.connections.filter((one) => mayHaveParted(resource) && isStill(one) && hasDisk(one, 'Outdated'))
+  const mirrors = { peers, skipped: outdated.length > 0 ? outdated.map(({ peer }) => peer) : undefined, hasLostAll: false, changedAtMs }
+  if (before === undefined || (!hasLostAll && !hasRegainedOne)) {
     // A failed disk can be attached again.
     const missing = [...absent, ...resource.connections.filter(isDetachedPeer).map(({ peer }) => peer)]
-    return { mirrors: { peers, hasLostAll: false, changedAtMs }, leftOut: before?.hadNoData ? missing.filter(wasMirror) : [] }
+    return { mirrors, leftOut: before?.hadNoData ? missing.filter(wasMirror) : [] }
   }
-  const joined = isOnlyOne ? [] : peers.filter((peer) => !wasMirror(peer) || wasSkipped(peer))
+  const writtenTo = before.peers.filter((peer) => !before.skipped?.includes(peer))
+  // Then no other replica can have acknowledged those writes.
+  const isOnlyOne = peers.length === 1 && writtenTo.every(hasStayedAway)
+  const joined = isOnlyOne ? [] : peers.filter((peer) => !writtenTo.includes(peer))
   const unmarked = joined.filter((peer) => mayHaveParted(resource) || isApart(peer))
   // A resync target can have such a replica as its source.
-  const targets = unmarked.length === 0 ? [] : resyncTargets(resource).filter((peer) => !wasMirror(peer) || wasSkipped(peer))
-  const [peer, markedOn] = [joined.find((one) => !unmarked.includes(one)), before?.peers[0]]
+  const targets = unmarked.length === 0 ? [] : resyncTargets(resource).filter((peer) => !writtenTo.includes(peer))
+  const [peer, markedOn] = [joined.find((one) => !unmarked.includes(one)), before.peers[0]]
   const late = peer !== undefined && markedOn !== undefined ? { peer, markedOn, resumedAtMs: nowMs } : undefined
   // Without its source, no replica has those writes, and no copy could bring them back.
-  const overwritten = peers.some(wasMirror) ? (before?.overwritten ?? []) : []
-  return { mirrors: { peers, hasLostAll: false, changedAtMs, late }, leftOut: [...absent, ...unmarked, ...targets, ...overwritten] }
+  const overwritten = peers.some(wasMirror) ? (before.overwritten ?? []) : []
+  return { mirrors: { ...mirrors, late }, leftOut: [...absent, ...unmarked, ...targets, ...overwritten] }
 }
 
 /**
@@ -197,6 +199,13 @@ export function unseenCompletions(
   return lost.map(({ peer }) => peer).filter((peer) => !isFenced(peer) && isComplete(peer))
 }
 
+/** The part of a volume's saved state that decides which replicas a writer reads. */
+interface WriterRecord {
+  readonly mirrors?: Mirrors | undefined
+  readonly memory?: ReplicaMemory | undefined
+  readonly unread?: ReadonlySet<string> | undefined
+}
+
 /** A report has no flag for this state. An UpToDate replica that is suspect looks the same, and must not be read either. */
 const isOutdated = (end: StorageEntry | undefined): boolean =>
   end?.repair !== undefined && !end.isOwnUpToDate && !end.isClient && end.repair.isUnready !== true
@@ -210,21 +219,27 @@ const isOutdated = (end: StorageEntry | undefined): boolean =>
  * @param isAwaited whether that replica is neither fenced nor suspect
  */
 export function lateReplicas(
-  { mirrors, unread = new Set() }: { readonly mirrors?: Mirrors | undefined; readonly unread?: ReadonlySet<string> | undefined },
+  { mirrors, memory, unread = new Set() }: WriterRecord,
   { connections, suspended }: Resource,
   reportOf: RepairReading['reportOf'],
   shown?: ShownResource,
   isAwaited: (peer: string) => boolean = () => true,
 ): ReadonlySet<string> {
   if (mirrors === undefined) return new Set()
+  const isGood = (one: Connection): boolean =>
+    isConnectedUpToDate(one) && !unread.has(one.peer) && reportOf(one.peer)?.ends[0]?.isOwnUpToDate === true
+  const regained = mirrors.hasLostAll ? connections.filter(isGood).map(({ peer }) => reportOf(peer)) : []
+  // DRBD outdates it as soon as the writer has regained a replica that it reaches. Its own report of that can come after the thaw.
+  const isSecond = (peer: string): boolean => {
+    const afterCutMs = (memory?.get(peer)?.lostAtMs ?? Infinity) + CUT_SPREAD_MS
+    return regained.some((report) => report !== undefined && report.receivedAtMs > afterCutMs && endTo(report, peer)?.isConnected)
+  }
   const mayRise = ({ peer, connectionState }: Connection): boolean => {
     const ends = reportOf(peer)?.ends ?? []
     // One that has left in order has no connection, and DRBD resyncs it.
     const isNear = (suspended.fencing && mirrors.peers.includes(peer)) || ends.some(({ isConnected }) => isConnected)
-    return connectionState !== 'Connected' && isNear && isOutdated(ends[0])
+    return connectionState !== 'Connected' && isNear && (isOutdated(ends[0]) || (mirrors.peers.includes(peer) && isSecond(peer)))
   }
-  const isGood = (one: Connection): boolean =>
-    isConnectedUpToDate(one) && !unread.has(one.peer) && reportOf(one.peer)?.ends[0]?.isOwnUpToDate === true
   const rising = connections.some(isGood) ? connections.filter(mayRise).map(({ peer }) => peer) : []
   const hasDiskNow = (peer: string): boolean => reportOf(peer) !== undefined && reportOf(peer)?.ends[0]?.isDetached !== true
   // Without a replica to read, the loss of the source starts no generation. Older formats cannot repair that.
@@ -246,6 +261,7 @@ export function lateReplicas(
     const isWhole = end?.isDetached !== true && end?.repair?.isIncomplete !== true
     return connectionState !== 'Connected' && mirrors.peers.includes(peer) && !unread.has(peer) && isWhole && isAwaited(peer)
   }
-  const waiting = suspended.noData && connections.some(isLostSource) ? unread : []
+  // The time for the marks begins with the thaw, which can follow the last reconnect.
+  const waiting = regained.length > 0 || (suspended.noData && connections.some(isLostSource)) ? unread : []
   return new Set([...behind, ...unsettled, ...waiting, ...rising, ...(mirrors.late ? [mirrors.late.peer] : [])])
 }

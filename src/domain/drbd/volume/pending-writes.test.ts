@@ -58,3 +58,20 @@ test('a diskless writer is not killed after its writes were sent again, or after
   const thawed = volumeWith({ a1: AWAY, b1: {} }, { role: 'Primary', disk: 'Diskless' })
   expect([after(atA1, frozen({ a1: {}, b1: AWAY }), later), after(atA1, thawed, later)]).toEqual([undefined, undefined])
 })
+
+const afterNoData = (before: Kill, resource: Resource) =>
+  nextKill(before, { ...repairReading('a2', resource), mirrors: { peers: ['a1', 'b1'], hasLostAll: true, hadNoData: true } })
+const thawedWith = (b1: End) => volumeWith({ a1: AWAY, b1 }, { role: 'Primary', disk: 'Diskless' })
+
+test('a diskless writer is killed once if it is thawed without a complete replica', () => {
+  const kills = [AWAY, { peerDiskState: 'Inconsistent' } as const, {}].map((b1) => afterNoData(undefined, thawedWith(b1)))
+  expect([...kills, afterNoData('done', thawedWith(AWAY))]).toEqual(['due', 'due', undefined, 'done'])
+})
+
+test('a reading from during the loss of the last replica kills no writer', () => {
+  const resource = thawedWith(AWAY)
+  expect([afterNoData(undefined, { ...resource, mayBeFrozen: true }), after(undefined, resource, { mirrors: ['b1'] })]).toEqual([
+    undefined,
+    undefined,
+  ])
+})

@@ -1,20 +1,21 @@
 /**
- * Kills a writer whose pending writes can reach only resync targets (docs/protocol/freeze-mode.md, "Pending writes"). Pure.
+ * Kills a writer whose pending writes can reach no complete replica (docs/protocol/freeze-mode.md, "Pending writes"). Pure.
  *
  * DRBD sends a write only to the disks that the writer had when the write began. If all of those are resync targets at the reconnect, it
- * acknowledges the write, and the resync overwrites it.
+ * acknowledges the write, and the resync overwrites it. A `resume-io` without any replica acknowledges it too, and fails each pending read.
  */
 import {
   type Connection,
   type ConnectionState,
   hasDisk,
   isConnectedTo,
+  isConnectedUpToDate,
   isDiskless,
   isDisklessPeer,
   isKnownBehind,
   type Resource,
 } from '../model.ts'
-import type { Mirrors } from './old-generation.ts'
+import { isSuspended, type Mirrors } from './old-generation.ts'
 import type { RepairReading } from './suspicion.ts'
 
 /** A diskless writer has lost its last replica, and has writes pending for these peers. */
@@ -36,10 +37,18 @@ const CLEANED_UP: ReadonlySet<ConnectionState> = new Set(['StandAlone', 'Unconne
 const hasStrandedWrites = ({ hasStrandedRequests, connections }: Resource): boolean =>
   hasStrandedRequests === true && connections.every((one) => isDisklessPeer(one) || CLEANED_UP.has(one.connectionState))
 
+/** No counter shows a pending read, so this also holds for a writer that looks idle. */
+const isThawedWithoutData = ({ resource, mirrors }: KillReading): boolean =>
+  mirrors?.hadNoData === true && !isSuspended(resource) && !resource.connections.some(isConnectedUpToDate)
+
 export function nextKill(before: Kill, reading: KillReading): Kill {
   const { resource } = reading
   if (before === 'due') return before
-  if (isDiskless(resource)) return resource.role === 'Primary' && resource.suspended.fencing ? whileFrozen(before, reading) : undefined
+  if (isDiskless(resource)) {
+    if (resource.role !== 'Primary') return undefined
+    if (isThawedWithoutData(reading)) return before === 'done' ? before : 'due'
+    return resource.suspended.fencing ? whileFrozen(before, reading) : undefined
+  }
   const isTarget = hasDisk(resource, 'Inconsistent') || hasDisk(resource, 'Outdated')
   if (resource.hasStrandedRequests !== true || !isTarget) return undefined
   return before === 'done' ? before : hasStrandedWrites(resource) ? 'due' : undefined

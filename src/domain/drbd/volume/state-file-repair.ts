@@ -33,6 +33,7 @@ export function repairAsJson(saved: SavedVolume): object | undefined {
     isOnlySource: saved.unsavedMarks && saved.isOnlySource,
     lostMarks: listOf(saved.lostMarks),
     mirrors: listOf(mirrors?.peers),
+    skipped: listOf(mirrors?.skipped),
     ...(mirrors?.hasLostAll === true && { hasLostAll: true }),
     hadNoData: mirrors?.hadNoData,
     late: mirrors?.late && { peer: mirrors.late.peer, markedOn: mirrors.late.markedOn },
@@ -93,7 +94,7 @@ export function repairOf(saved: SavedVolume, file: Fields, name: string, isSameB
   const mirrors = isSameBoot ? setOf(stored['mirrors']) : undefined
   const { peer: latePeer, markedOn } = fieldsOf(stored['late'] ?? {}, `repair.${name}.late`)
   const late = typeof latePeer === 'string' && typeof markedOn === 'string' ? { peer: latePeer, markedOn } : undefined
-  const overwritten = setOf(stored['overwritten'])
+  const [skipped, overwritten] = [setOf(stored['skipped']), setOf(stored['overwritten'])]
   const unsavedMarks = setOf(stored['unsavedMarks'])
   const isOnlySource = stored['isOnlySource'] === true
   const erased = isSameBoot ? [] : [...(unsavedMarks ?? [])]
@@ -124,6 +125,7 @@ export function repairOf(saved: SavedVolume, file: Fields, name: string, isSameB
     lostMarks: setOf([...(setOf(stored['lostMarks']) ?? []), ...(isOnlySource ? [] : erased)]),
     mirrors: mirrors && {
       peers: [...mirrors],
+      ...(skipped && { skipped: [...skipped] }),
       hasLostAll: hasLostAll === true,
       ...(stored['hadNoData'] === true && { hadNoData: true }),
       ...(late && { late }),

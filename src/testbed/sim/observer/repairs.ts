@@ -1,5 +1,6 @@
 /** No repair removes the last copy of an acknowledged write, and none ends while the replica lacks one. There are no exceptions. */
 import { isSuspect } from '../world/agent-storage.ts'
+import { liveCopy } from '../world/copies.ts'
 import { hasGap, type Mesh, type MeshSide, meshSideOn } from '../world/mesh.ts'
 import type { World } from '../world/world.ts'
 import { writesIn } from '../world/writes.ts'
@@ -24,6 +25,15 @@ export function checkRepairs(world: World, mesh: Mesh): void {
     if (side.isRepaired !== true || side.disk !== 'UpToDate' || !node?.state || isSuspect(node.storage, mesh)) continue
     side.isRepaired = false
     if (hasGap(side)) violate(world, 'lost-write', `${mesh.name}: the repair on ${node.name} has ended, but the replica lacks a write`)
+  }
+}
+
+/** A VM that no agent could pause before the end of the snapshot has already seen the acknowledgement (docs/limits.md). */
+export function checkDroppedWrites(world: World, mesh: Mesh): void {
+  for (const side of mesh.sides) {
+    if (side.hasDroppedWrite !== true || !side.isPrimary || liveCopy(world, mesh.vm, side.node)?.state !== 'running') continue
+    side.hasDroppedWrite = false
+    if (!world.observer.thawedUnseen.has(mesh.vm)) violate(world, 'lost-write', `${mesh.name} continues after a write that reached no disk`)
   }
 }
 

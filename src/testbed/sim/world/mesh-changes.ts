@@ -9,6 +9,7 @@ import {
   awaitsOutdatedReplica,
   closeMesh,
   endTo,
+  feedOf,
   hasDataAccess,
   hasGap,
   isReadByWriter,
@@ -89,8 +90,8 @@ export function runMeshCommand(mesh: Mesh, side: MeshSide, command: DrbdCommand,
       return true
     case 'resume-io':
       beginGeneration(mesh, side)
-      // Seen on DRBD 9.3.3: the write fails if the writer has lost every disk.
-      if (side.disk === 'Diskless' && absentReplicas(mesh, side).length === side.ends.length) side.isHanging = false
+      if (side.isHanging && side.disk === 'Diskless' && side.isFrozen && feedOf(mesh, side) === undefined)
+        Object.assign(side, { isHanging: false, hasDroppedWrite: true })
       side.isFrozen = false
       side.isSuspended = false
       side.suspendedIn = undefined

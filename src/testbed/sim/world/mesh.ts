@@ -117,6 +117,8 @@ export interface MeshSide {
   isThawedAlone: boolean
   /** A write waits for a peer that does not answer. */
   isHanging: boolean
+  /** Seen on DRBD 9.3.3: a `resume-io` without any disk has acknowledged that write. The VM learns of it when it runs again. */
+  hasDroppedWrite?: boolean
   /** That write is on its own Inconsistent disk. */
   isHangingOnTarget?: boolean
   /** The peers that were connected when that write began. DRBD sends it to no other. */
@@ -440,6 +442,7 @@ export const hasStrandedWrite = (mesh: Mesh, side: MeshSide): boolean =>
 
 /** Seen on DRBD 9.3.3: a write that can reach only resync targets is acknowledged at the reconnect, and the resync overwrites it. */
 export function hasDoomedWrite(mesh: Mesh, side: MeshSide): boolean {
+  if (side.hasDroppedWrite === true) return true
   if (side.part === 'replica') return hasStrandedWrite(mesh, side)
   const isLostTarget = (peer: number): boolean =>
     endTo(side, peer)?.connection !== 'Connected' && meshSideOn(mesh, peer)?.disk === 'Inconsistent'
@@ -539,7 +542,7 @@ export function closeMesh(mesh: Mesh, node: number, reaches = (_peer: number): b
   mesh.changes += 1
   side.isPrimary = side.mayMissGeneration = false
   side.isFrozen = false
-  side.isHanging = false
+  side.isHanging = side.hasDroppedWrite = false
   side.suspendedIn = undefined
 }
 
