@@ -41,8 +41,9 @@ static void serve_disk(FILE *requests, int peer, const char *path) {
     if (count > MAX_BLOCKS) break;
     for (int i = 0; is_write && i < STAMPS; i++) data[i] = value;
     if ((is_write ? pwrite(disk, data, BLOCK, block * BLOCK) : pread(disk, data, count * BLOCK, block * BLOCK)) != count * BLOCK) {
+      // A paused VM has not seen the error yet, and keeps its disk open.
       dprintf(peer, "%m\n");
-      break;
+      continue;
     }
     for (int64_t *one = data; !is_write && one < data + count * STAMPS; one += STAMPS)
       length += sprintf(answer + length, " %ld", memcmp(one, one + 1, BLOCK - 8) ? -1 : *one);
