@@ -152,7 +152,18 @@ test('a VM that starts as the sound replica connects does not read the suspect o
   expect([before, site.writers[5], staleReaders(site)]).toEqual([undefined, 'b2', []])
 })
 
-test('a VM reads old data while every replica is suspect', async () => {
+test('a VM does not return to a stale replica when the one that it reads becomes suspect too', async () => {
+  const site = await withSuspectsOnB1({ volumes: [{ home: 'a2', replicas: ['a1', 'b1'] }] }, true)
+  const [volume] = site.world.volumes as [Mesh]
+  const a1 = meshSideOn(volume, A1) as MeshSide
+  signalOn(volume, a1, endTo(a1, A2) as MeshEnd, 'raisedOwnDisk')
+  await site.wait(500)
+  site.apply({ kind: 'crash', target: 'a1', backMs: 500 })
+  await site.wait(10_000)
+  expect([site.suspects, staleReaders(site), site.writers]).toEqual([['vm0 on a1', 'vm0 on b1'], [], ['a2']])
+})
+
+test('a VM reads old data while every replica is suspect, if it had returned to the stale one', async () => {
   const site = await withSuspectsOnB1()
   await cutStorage(site, 'a2', 'a1', 750)
   // The writer reads the suspect again when it loses the other replica.

@@ -180,14 +180,17 @@ describe('the diskless writer', () => {
     expect(reports.map(reporting)).toEqual([undefined, undefined, 'reads-on'])
   })
 
-  test('does not read it again for a suspicion of the other replica, until a mark shows', () => {
-    const suspects = new Map([
-      ['a1', 'marks'],
-      ['b1', 'full'],
-    ] as const)
-    const readsIf = (repair: object) => reads(writer(), { ...isOff, suspects, reportOf: () => [storageEntry('a1', { repair })] })
-    expect([readsIf({}), readsIf({ hasMarks: true })]).toEqual([undefined, 'reads-on'])
-  })
+  test.each(['marks', 'full'] as const)(
+    'does not read it again if the other replica is suspect (%s), until a mark shows or it is chosen',
+    (need) => {
+      const suspects = new Map([
+        ['a1', need],
+        ['b1', 'full'],
+      ] as const)
+      const readsIf = (repair: object) => reads(writer(), { ...isOff, suspects, reportOf: () => [storageEntry('a1', { repair })] })
+      expect([readsIf({}), readsIf({ hasMarks: true }), readsIf({ isChosen: true })]).toEqual([undefined, 'reads-on', 'reads-on'])
+    },
+  )
 
   test('stops reading a late replica while it is frozen, unless that will be its only one', () => {
     const [frozen, late] = [writer(AWAY, true), { suspects: new Map(), late: new Set(['b1']), mirrors: ['a1'] }]

@@ -217,14 +217,16 @@ export function mayStopReading(view: RepairView): boolean {
   return (isDiskless(resource) || avoidsOwnDisk) && resource.connections.some(isReadable)
 }
 
-/** A suspicion without any mark usually ends within seconds, and orders no copy. That replica is better than one that needs a full copy. */
-function readsUnmarkedSuspect({ resource, suspects, unread, reportOf }: RepairView): boolean {
+/**
+ * If every replica is suspect, one that was given up earlier is worse than the one that is still read, unless that has marks. An operator's
+ * choice ends this at once, because DRBD drops the last replica that is read when a copy to it begins.
+ */
+function readsBetterSuspect({ resource, suspects, unread, reportOf }: RepairView, than: string): boolean {
   const { connections } = resource
+  if (!unread.has(than) || suspects.get(than) !== 'full' || reportOf(than)?.some(({ repair }) => repair?.isChosen)) return false
   const isMarked = (peer: string): boolean =>
     connections.some((one) => reportOf(one.peer)?.some((end) => end.peer === peer && end.repair?.hasMarks === true))
-  return connections.some(
-    (one) => isConnectedUpToDate(one) && !unread.has(one.peer) && suspects.get(one.peer) === 'marks' && !isMarked(one.peer),
-  )
+  return connections.some((one) => isConnectedUpToDate(one) && !unread.has(one.peer) && suspects.has(one.peer) && !isMarked(one.peer))
 }
 
 /**
@@ -269,7 +271,7 @@ export function planReads(view: RepairView, isAboutToThaw: boolean, mayHaveLost 
     const { peer, peerNodeId } = connection
     const target = { resource: resource.name, peer, peerNodeId }
     const isOffWhileFrozen = unread.has(peer) || (isWaiting && canStopReads(shown, connection))
-    const isWorse = unread.has(peer) && suspects.get(peer) === 'full' && readsUnmarkedSuspect(view)
+    const isWorse = readsBetterSuspect(view, peer)
     const isUnwanted = isSuspectPeer(view, peer) && (mayStop || isWorse || (isOffWhileFrozen && mayStayOff))
     const mayThaw = (mayHaveLost && resource.role === 'Primary') || (view.mayThawAgain && !mayStop && !isWorse)
     const mayBeLast = mayThaw && isConnectedUpToDate(connection)
