@@ -377,6 +377,20 @@ test('replicas differ in such a write if the node of a VM with a local replica r
   expect(site.harm([])).toMatchObject({ violations: [], down: 0 })
 })
 
+test("a migration's target is not thawed without its source, although the other replica is fenced", async () => {
+  const site = await siteOf({ volumes: [{ home: 'b2', replicas: ['a1', 'b1'] }] })
+  site.apply({ kind: 'power-off', target: 'a1' })
+  await site.wait(60_000)
+  site.apply({ kind: 'migrate', vm: 0, to: 'b1', forMs: 40_000 })
+  await site.wait(3_000)
+  await cutStorage(site, 'b2', 'b1', 8_000)
+  // The model does not refuse the source after that thaw, as DRBD 9.3.3 can.
+  expect(meshSideOn(site.world.volumes[0] as Mesh, B1)).toMatchObject({ isPrimary: true, isFrozen: true })
+  site.apply({ kind: 'heal' })
+  await site.wait(60_000)
+  expect([site.writers, site.harm([]).violations]).toEqual([['b1'], []])
+})
+
 /** The source loses a replica for a moment while the diskless target is cut off. */
 async function afterMissedGeneration(agent: 'runs' | 'restarts' | 'starts late'): Promise<Site> {
   const site = await siteOf({ volumes: [{ home: 'b2', replicas: ['a1', 'b1'] }] })

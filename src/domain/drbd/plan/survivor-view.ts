@@ -12,6 +12,8 @@ export interface SurvivorView extends ConnectionView, VerdictView {
   readonly leaving: ReadonlySet<string>
   /** The last command for this resource failed. */
   readonly hasFailed?: boolean | undefined
+  /** Set while this node is the target of a live migration. */
+  readonly migrationSource?: string | undefined
   /** The original quorum option, if this agent turned it off. */
   readonly formerQuorum: string | undefined
   /** Unfenced nodes whose replica opens the data gate. A survivor without a disk depends on them. */

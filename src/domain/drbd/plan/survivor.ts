@@ -123,7 +123,23 @@ function planTakeover(view: SurvivorView, connections: readonly Connection[], lo
       nextStep: `bring ${blocking.peer} back, or have it fenced`,
     }
   }
-  return planWithoutQuorum(view) ?? (resource.role === 'Primary' ? planThaw(resource) : planUnlock(view, connections))
+  return (
+    awaitMigrationSource(view) ??
+    planWithoutQuorum(view) ??
+    (resource.role === 'Primary' ? planThaw(resource) : planUnlock(view, connections))
+  )
+}
+
+/** A thaw would start a data generation that the source lacks, and DRBD can then refuse the source for good. */
+function awaitMigrationSource({ resource, fenced, migrationSource: source }: SurvivorView): NextStep | undefined {
+  const isLostSource = ({ peer, connectionState }: Connection): boolean =>
+    peer === source && connectionState !== 'Connected' && !fenced.has(peer)
+  if (!resource.suspended.fencing || !resource.connections.some(isLostSource)) return undefined
+  return {
+    kind: 'blocked',
+    reason: `its VM is migrating from ${source}, which is not connected and not fenced`,
+    nextStep: `bring ${source} back, or have it fenced`,
+  }
 }
 
 /** Why the data that this node would read may be stale. Undefined if it is the newest. */

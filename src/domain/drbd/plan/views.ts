@@ -508,6 +508,7 @@ export function survivorView(facts: PlanFacts, membership: Membership, resource:
     provedStopped: setOf(fencedNodes(membership).filter((node) => !statedFreezeMode.has(node) && nodeProof(state, node, nowMs).isProved)),
     hasFailed: facts.failed !== undefined,
     leaving: leavingNodes(state, nowMs),
+    migrationSource: saved.migration?.source,
     formerQuorum: saved.formerQuorum,
     goodReplicas: readsFromPeers(resource) || isResyncTarget(resource) ? facts.goodReplicas() : NOBODY,
     staleReadsUntilMs:
