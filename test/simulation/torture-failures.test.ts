@@ -417,8 +417,13 @@ test.each(['runs', 'restarts'] as const)('a migration whose target misses a data
 })
 
 test("such a migration leaves writes off both replicas if the target's agent was down when it began", async () => {
-  const { violations } = (await afterMissedGeneration('starts late')).harm([])
-  for (const node of ['a1', 'b1']) expect(violations).toContainEqual(expect.stringContaining(`${node}, which missed writes`))
+  const site = await afterMissedGeneration('starts late')
+  const gaps = [A1, B1].map((node) => hasGap(meshSideOn(site.world.volumes[0] as Mesh, node) as MeshSide))
+  expect([gaps, site.suspects]).toEqual([
+    [true, true],
+    ['vm0 on a1', 'vm0 on b1'],
+  ])
+  expect(site.harm([]).violations).toContainEqual(expect.stringContaining('which missed writes'))
 })
 
 test('a migration is aborted if only its source is cut off', async () => {
