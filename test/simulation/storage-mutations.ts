@@ -223,7 +223,7 @@ export const storageMutations: readonly ScenarioMutation[] = [
   },
   {
     name: 'DRBD’s own quorum is ignored',
-    edits: [edit('domain/drbd/plan/survivor.ts#planTakeover', 'return planWithoutQuorum(view) ?? (', 'return (')],
+    edits: [edit('domain/drbd/plan/survivor.ts#planTakeover', 'planWithoutQuorum(view) ??', '')],
     scenario: 'tie-breaker-and-quorum-lost',
   },
   {
