@@ -1,4 +1,4 @@
-/** No repair removes the last copy of an acknowledged write, and none ends while the replica lacks one. There are no exceptions. */
+/** No repair removes the last copy of an acknowledged write, and none ends while the replica lacks one. Neither has an exception. */
 import { isSuspect } from '../world/agent-storage.ts'
 import { liveCopy } from '../world/copies.ts'
 import { hasGap, type Mesh, type MeshSide, meshSideOn } from '../world/mesh.ts'
