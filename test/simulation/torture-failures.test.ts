@@ -278,6 +278,20 @@ test('a VM is restarted if a snapshot ends while it has lost its only replica, b
   expect([restarted, site.harm([])]).toMatchObject([[0], { violations: [], down: 0 }])
 })
 
+test('such a VM is also killed while its other replica resyncs', async () => {
+  const site = await siteOf({ volumes: [{ home: 'a2', replicas: ['a1', 'b1'] }] })
+  replaceDisk(site, 'b1', HOUR_MS)
+  await site.wait(15_000)
+  const [before] = site.world.copies
+  await cutStorage(site, 'a2', 'a1', 0)
+  await cutStorage(site, 'a2', 'b1', 3_000)
+  site.apply({ kind: 'storage', target: 'a2', how: 'snapshot', vm: 0, forMs: 1_000 })
+  await site.wait(2_000)
+  site.apply({ kind: 'heal' })
+  await site.wait(60_000)
+  expect([before?.state, site.harm([]).violations]).toEqual(['dead', []])
+})
+
 test('a VM without any replica does not recover if a snapshot ends meanwhile', async () => {
   const site = await siteOf()
   await cutStorage(site, 'a', 'b1', 3_000)

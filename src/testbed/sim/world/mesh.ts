@@ -430,6 +430,8 @@ export const awaitsOutdatedReplica = (mesh: Mesh, side: MeshSide): boolean =>
   mesh.hasReconnectRaces === true &&
   side.isPrimary &&
   side.hasNoReads !== true &&
+  // `resume-io` has ended the suspension, and only another loss of data would begin one.
+  side.hasDroppedWrite !== true &&
   side.ends.some(({ isPeerOutdated, isLocked }) => isPeerOutdated && isLocked) &&
   (hasLostLastSource(mesh, side) || (side.suspendedIn !== undefined && side.suspendedIn === stateOf(mesh, side)))
 
